@@ -38,7 +38,6 @@ extension GatewayConfiguration {
             diagnostics.certifiedNames[listener.name] = diagnostics.check(
                 at: settings, previousSettings: previousSettings, hosts: hosts(of: listener), "listeners[\(index)].tls",
                 now)
-            diagnostics.warn(bypassWarning(of: listener), "listeners[\(index)].tls.clientCertificates.hosts")
             if let acme = listener.tls?.acme {
                 let isAlreadyInUse = previous?.listeners.first { $0.name == listener.name }?.tls?.acme == acme
                 diagnostics.check(at: acme, isAlreadyInUse: isAlreadyInUse, "listeners[\(index)].tls.acme")
@@ -72,23 +71,6 @@ extension GatewayConfiguration {
 }
 
 extension GatewayConfiguration {
-    /// Names a host that needs a client certificate on this listener, but is also served without TLS.
-    private func bypassWarning(of listener: Listener) -> String? {
-        guard let clients = listener.tls?.settings.clientCertificates, clients.mode == .required, !clients.hosts.isEmpty
-        else { return nil }
-        let policy = ClientCertificatePolicy(clients)
-        for plain in httpListeners where plain.tls == nil && plain.redirectTo == nil {
-            let open: [Route] = routes(of: plain).filter { route in
-                route.behavior.clientSubjects.isEmpty && (!route.upstreams.isEmpty || route.files != nil)
-            }
-            guard let host = open.flatMap(\.hosts).first(where: { policy.covers(name: Array($0.description.utf8)) })
-            else { continue }
-            return
-                "\(host) needs no certificate on the listener \(plain.name); add redirectTo there, or clientSubjects: [\"*\"] to its routes"
-        }
-        return nil
-    }
-
     /// Returns the hosts that the listener's routes serve, or nil if any name may be meant for it.
     private func hosts(of listener: Listener) -> [HostPattern]? {
         guard listener.forwarding == nil, partGrants.isEmpty, listener.tls?.settings.certificates.isEmpty == false

@@ -104,7 +104,7 @@ extension Schema where Value == GatewayConfiguration {
 
     /// The schema with the rules about routes and upstreams, which hold for the main file and for parts.
     var withRoutingRules: Schema {
-        warningAboutReplacedHeaders.withScriptRules.rule(
+        checkingReplacedHeaders.withScriptRules.refusingClientCertificateBypasses.rule(
             at: "routes", { $0.isEveryRouteBackoffWithinMaximum },
             message: "a route's backoff is longer than maximumBackoff (one of them comes from its upstream)",
             hint: "lower backoff, or raise maximumBackoff"
@@ -156,8 +156,8 @@ extension Schema where Value == GatewayConfiguration {
         ).rule(
             at: "upstreams", \.neverCombinesHedgingWithSticky,
             message: "hedgeDelay and sticky cannot be combined", hint: "remove one of them"
-        ).warning(
-            unless: \.restrictsSignInRoutesBeyondEmail,
+        ).rule(
+            since: .sixth, at: "routes", \.restrictsSignInRoutesBeyondEmail,
             message:
                 "email_verified is the only rule of a route with an \"oidc\" provider, and nearly every account meets it",
             hint: "set consumers on the route, or another claim or allowAnyUser: true on the provider"
@@ -165,7 +165,7 @@ extension Schema where Value == GatewayConfiguration {
             unless: \.authenticatesForItsPlans,
             message: "a rate limit lists consumers, but none of its routes authenticates clients",
             hint: "add auth to the routes"
-        ).warningAboutGroups.warning(
+        ).checkingGroups.warning(
             unless: \.hasDistinctStickyCookies,
             message:
                 "several sticky upstreams have the same cookie, so a browser that uses two of them loses its backends",

@@ -20,7 +20,7 @@ extension NodeConfiguration {
     /// `warnings`.
     package func warnings(about gateway: GatewayConfiguration) -> [String] {
         backendWarnings(for: gateway) + bufferingWarnings(for: gateway) + gateway.publishedKeyWarnings
-            + dnsHookWarnings(for: gateway) + privateListenerWarnings(for: gateway)
+            + dnsHookWarnings(for: gateway)
             + pauseToleranceWarnings(for: gateway) + interfaceWarnings(for: gateway)
     }
 
@@ -32,20 +32,6 @@ extension NodeConfiguration {
             return [
                 "virtualAddresses: interface has no effect on \(node.name), whose provider is not \"netlink\"; remove it"
             ]
-        }
-    }
-
-    /// `listen` looks like the `bind` of other proxies, but does not keep a listener off the virtual addresses.
-    private func privateListenerWarnings(for gateway: GatewayConfiguration) -> [String] {
-        guard virtualAddress.guardTarget != nil, !isWitness else { return [] }
-        return gateway.listeners.compactMap { listener in
-            guard let own = listen[listener.name], listener.addresses.isEmpty, !gateway.restrictsClients(of: listener),
-                let virtual = gateway.virtualAddresses.first(where: own.ip.isMorePrivate)
-            else { return nil }
-            return
-                "listen.\(listener.name): \(own) does not make this listener private, because it is also served on the "
-                + "virtual address \(SocketAddress(ip: virtual, port: listener.port)); give it addresses, or say who may use it with allow "
-                + (listener.forwarding == nil ? "on its routes" : "on the listener")
         }
     }
 
@@ -140,27 +126,6 @@ extension NodeConfiguration {
                 return
                     "listen.\(listener.name): \(endpoint) is already used by the \(owner); use another address or port"
             }
-    }
-}
-
-extension GatewayConfiguration {
-    fileprivate func restrictsClients(of listener: Listener) -> Bool {
-        if let forwarding = listener.forwarding { return !forwarding.allow.isEmpty }
-        return routes.allSatisfy { route in
-            route.behavior.accessLists.contains { !$0.allow.isEmpty || !$0.clientSubjects.isEmpty }
-                || !route.listeners.isEmpty && !route.listeners.contains(listener.name)
-        }
-    }
-}
-
-extension IPAddress {
-    private static let privateNetworks = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"]
-        .compactMap { IPNetwork(parsing: $0) }
-
-    /// Whether this is a loopback address, or a private one while `other` is public or in another private range.
-    fileprivate func isMorePrivate(than other: IPAddress) -> Bool {
-        guard let own = Self.privateNetworks.first(where: { $0.contains(self) }) else { return isLoopback }
-        return isIPv4 == other.isIPv4 ? !own.contains(other) : !Self.privateNetworks.contains { $0.contains(other) }
     }
 }
 

@@ -34,8 +34,8 @@ extension Schema where Value == StickySessionSettings? {
     private static var cookie: SchemaField<String> {
         .optional(
             "cookie",
-            Schema<String>.name.warning(
-                unless: { !applicationCookies.contains($0) },
+            Schema<String>.name.rule(
+                since: .sixth, { !applicationCookies.contains($0) },
                 message: "gwnode sets this cookie itself, which would overwrite the application's session cookie",
                 hint: "choose a name that the application does not use, or use the default"),
             default: StickySessionSettings.standardCookie, parts: .allowed,

@@ -10,6 +10,8 @@ package struct SeedConfiguration: Sendable {
     private let configuration: GatewayConfiguration
     /// The feature level that the cluster must have before this configuration can be proposed.
     let requiredLevel: FeatureLevelRequirement?
+    /// With one of these, the file is never proposed. The node starts all the same, because its cluster may not need it.
+    package let unsafeSetting: ConfigurationProblem?
 
     package enum LoadError: Error, CustomStringConvertible {
         case unreadable(SystemError)
@@ -23,7 +25,7 @@ package struct SeedConfiguration: Sendable {
         }
     }
 
-    package init(path: String) throws(LoadError) {
+    package init(path: String, for node: NodeConfiguration) throws(LoadError) {
         self.path = path
         let bytes: [UInt8]
         do throws(SystemError) { bytes = try readFile(path, limit: ClusterStateCommand.Limit.sourceBytes) } catch {
@@ -32,9 +34,10 @@ package struct SeedConfiguration: Sendable {
         do throws(ConfigurationProblems) {
             let bytes = try EnvironmentExpander.resolve(
                 WideTextEncoding.convertedToUTF8(bytes), file: path, lookup: environmentVariable)
-            let reading = try GatewayConfiguration.load(bytes, file: path, as: .new)
+            let reading = try GatewayConfiguration.load(bytes, file: path, as: .change)
             configuration = reading.value
             source = String(decoding: bytes, as: UTF8.self)
+            unsafeSetting = reading.unsafeSettings(in: source, file: path, on: node).first?.problem
             requiredLevel =
                 reading.levelRequirement ?? Self.change(source, configuration, author: path).levelRequirement
         } catch {

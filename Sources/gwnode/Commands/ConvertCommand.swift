@@ -93,6 +93,7 @@ struct ConvertCommand: Command {
     private static func warnings(about conversion: Conversion) -> [String] {
         guard let gateway = conversion.loaded?.value else { return [] }
         return conversion.warnings + gateway.unreachableRouteWarnings + gateway.strippedRateLimitHeaderWarnings
+            + gateway.evadedAccessRules.map { rule in "\(rule.message); \(rule.hint)" }
     }
 
     /// The most important notes come last, where they stay on the screen.

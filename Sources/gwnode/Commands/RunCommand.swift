@@ -228,7 +228,7 @@ struct RunCommand: Command {
     /// but only a warning for a node that has served before and no longer needs it.
     private static func seed(of configuration: NodeConfiguration) throws(StartupError) -> SeedConfiguration? {
         guard let path = configuration.gatewayFile else { return nil }
-        let load = { () throws(SeedConfiguration.LoadError) in try SeedConfiguration(path: path) }
+        let load = { () throws(SeedConfiguration.LoadError) in try SeedConfiguration(path: path, for: configuration) }
         let hasServed = LastKnownConfiguration(dataDirectory: configuration.dataDirectory).exists
         do throws(SeedConfiguration.LoadError) {
             return try hasServed ? FileDeadline.enforce(load) : load()

@@ -99,6 +99,8 @@ package struct ValidateCommand: Command {
         let notice = "checked without the main file; name it too, or use `gwnode config apply --dry-run`"
         if main == nil { Terminal.writeNotice(notice) }
         let proposal = try proposal(of: files)
+        let unsafeSettings: [ConfigurationProblem] = proposal.unsafeSettings(reusing: nil, on: nil).added
+        guard unsafeSettings.isEmpty else { return unsafeSettings.map(\.description) }
         return proposal.files.dropFirst().flatMap { file, loaded in
             let (part, own) = (loaded.value, proposal.ownSettings(of: file))
             let findings = own.certificateDiagnostics()
@@ -121,7 +123,7 @@ package struct ValidateCommand: Command {
     ) -> ValidationResult {
         do throws(ConfigurationProblems) {
             guard NodeOrGatewayFileKind(of: bytes) == .node else {
-                let loaded = try GatewayConfiguration.load(bytes, file: file, as: .new)
+                let loaded = try load(bytes, file: file, on: nil)
                 let gateway = loaded.value
                 let findings = gateway.certificateDiagnostics()
                 let problems =
@@ -149,6 +151,17 @@ package struct ValidateCommand: Command {
         }
     }
 
+    /// Nothing is known of the files in force here, so every unsafe setting is an error.
+    private static func load(
+        _ bytes: [UInt8], file: String, on node: NodeConfiguration?
+    ) throws(ConfigurationProblems) -> LoadedConfiguration<GatewayConfiguration> {
+        let loaded = try GatewayConfiguration.load(bytes, file: file, as: .change)
+        let text: String = String(decoding: bytes, as: UTF8.self)
+        let problems: [ConfigurationProblem] = loaded.unsafeSettings(in: text, file: file, on: node).problems
+        guard problems.isEmpty else { throw ConfigurationProblems(problems: problems) }
+        return loaded
+    }
+
     private static func kubeconfigProblem(of node: NodeConfiguration) -> String? {
         guard let kubeconfig = node.kubeconfig else { return nil }
         do throws(KubernetesError) { _ = try KubernetesAccess.load(kubeconfig) } catch { return "kubernetes: \(error)" }
@@ -161,7 +174,7 @@ package struct ValidateCommand: Command {
         _ node: NodeConfiguration, readGatewayFile: (String) throws(CommandError) -> [UInt8]
     ) throws(ConfigurationProblems) -> (conflicts: [String], warnings: [String]) {
         guard let file = node.gatewayFile, let bytes = try? readGatewayFile(file) else { return ([], []) }
-        let gateway = try GatewayConfiguration.read(bytes, file: file)
+        let gateway = try load(bytes, file: file, on: node).value
         let findings = gateway.certificateDiagnostics()
         return (node.conflicts(with: gateway) + findings.problems, node.warnings(about: gateway) + findings.warnings)
     }

@@ -35,6 +35,7 @@ package enum ConfigurationRole: CaseIterable, Sendable {
 
     private func compile(_ configuration: GatewayConfiguration) {
         _ = configuration.unreachableRouteWarnings + configuration.strippedRateLimitHeaderWarnings
+        _ = configuration.evadedAccessRules
         var registry = CrossReloadStateRegistry(roundRobinOffset: 0, workers: 1)
         _ = RoutingTable(configuration, generation: 1, registry: &registry, oldestAdopted: 0) { _ in true }
     }

@@ -54,7 +54,7 @@ extension ClusterTests {
             let file = cluster.gatewayFile().replacing(
                 "routes: [",
                 with: """
-                    authProviders: [{ name: "accounts", type: "jwt", keys: "http://\(issuer.address)/keys" }],
+                    authProviders: [{ name: "accounts", type: "jwt", allowAnyAudience: true, keys: "http://\(issuer.address)/keys" }],
                     routes: [{ path: "/secured", upstream: "round-robin", auth: ["accounts"] },
                     """)
             try cluster.applyAndWait(file)

@@ -53,7 +53,8 @@ def open_connection(gateway, identity=None, name=ADMIN, version=ssl.TLSVersion.T
 
 def configure(gateway, **settings):
     gateway.client_settings = settings
-    gateway.apply(ROUTE)
+    route = ROUTE | {"listeners": ["tls"]}
+    gateway.apply(route, *(route | {"host": host} for host in settings.get("hosts", [])))
 
 
 def check_names(gateway):

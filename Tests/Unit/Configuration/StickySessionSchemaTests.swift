@@ -4,12 +4,12 @@ import Testing
 
 @Suite struct StickySessionSchemaTests {
     @Test(arguments: [("JSESSIONID", ["upstreams[0].sticky.cookie"]), ("backend", [])])
-    func warnsAboutTheNameOfAnApplicationsCookie(_ name: String, _ paths: [String]) throws {
+    func refusesTheNameOfAnApplicationsCookie(_ name: String, _ paths: [String]) throws {
         let text = """
             { listeners: [{ name: "web", port: 80 }], routes: [{ path: "/", upstream: "a" }],
               upstreams: [{ name: "a", backends: ["10.0.0.1:80"], sticky: { cookie: "\(name)" } }] }
             """
-        let loaded = try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
-        #expect(loaded.warnings.map(\.path) == paths)
+        let loaded = try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .change)
+        #expect(loaded.unsafeSettings.problems.map(\.path) == paths)
     }
 }

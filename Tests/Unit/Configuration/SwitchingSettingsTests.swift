@@ -83,20 +83,10 @@ import Testing
     }
 
     @Test(arguments: [
-        ("{ path: '/', files: { root: '/srv', index: 'index.php' } }", "source code"),
-        ("{ path: '/a:b', respond: {} }, { path: '/a%3Ab', respond: {} }", "another encoding"),
+        ("{ path: '/', files: { root: '/srv', index: 'index.php' } }", "source code")
     ])
     func trapsGetAWarning(routes: String, message: String) throws {
         #expect(try Self.load("\(Self.web), routes: [\(routes)]").warnings.contains { "\($0)".contains(message) })
-    }
-
-    @Test func renamingAFailoverUpstreamGetsAWarning() throws {
-        func gateway(_ name: String) throws -> GatewayConfiguration {
-            let upstream = "{ name: '\(name)', algorithm: 'failover', backends: ['10.0.0.1:80', '10.0.0.2:80'] }"
-            return try Self.load("\(Self.web), routes: [], upstreams: [\(upstream)]").value
-        }
-        #expect(try gateway("new").renamedFailoverWarnings(replacing: gateway("old")).count == 1)
-        #expect(try gateway("old").renamedFailoverWarnings(replacing: gateway("old")).isEmpty)
     }
 
     @Test(arguments: [

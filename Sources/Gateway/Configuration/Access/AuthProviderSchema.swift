@@ -37,7 +37,8 @@ extension Schema where Value == AuthProvider {
                 ).example("\"X-Token\""),
                 make: { name, _, header in AuthProvider(name: name, .key(header: header)) })
         case .jwt:
-            object(of: SchemaFieldGroup(name, type, make: { name, _ in name }), .jwt) { name, settings in
+            object(of: SchemaFieldGroup(name, type, allowAnyAudience, make: { name, _, _ in name }), .jwt) {
+                name, settings in
                 AuthProvider(name: name, .jwt(settings))
             }.rule(
                 at: "keys", \.hasKeysForItsAlgorithms, message: "no key matches an accepted algorithm",
@@ -51,9 +52,7 @@ extension Schema where Value == AuthProvider {
             ).rule(
                 at: "tls", \.usesItsAuthority, message: "has no effect, because the keys are not fetched from a URL",
                 hint: "remove it"
-            ).warning(
-                unless: \.restrictsDiscoveredTokens, message: "accepts the issuer's tokens for any other service too",
-                hint: "set audiences")
+            ).refusingForeignTokens
         case .oidc:
             object(of: SchemaFieldGroup(name, type, make: { name, _ in name }), .oidc) { name, settings in
                 AuthProvider(name: name, .oidc(settings))
@@ -65,7 +64,37 @@ extension Schema where Value == AuthProvider {
                 AuthProvider(name: name, .forward(settings))
             }.rule(
                 at: "groupSeparators", \.hasGroupsForItsSeparators, message: "has no effect without groupsHeader",
-                hint: "set groupsHeader, or remove it")
+                hint: "set groupsHeader, or remove it"
+            ).requiringPath
+        }
+    }
+
+    private var refusingForeignTokens: Schema {
+        Schema(shape, write: write) { node, reader in
+            guard let provider = read(node, &reader) else { return nil }
+            if !provider.selectsItsTokens, node["allowAnyAudience"]?.content != .boolean(true) {
+                reader.report(
+                    since: .sixth, at: node.offset,
+                    "provider \(provider.name) would admit tokens that were issued for other services",
+                    "add audiences: [\"NAME\"] with the aud of your tokens, or claims that only they have; if every "
+                        + "token with these keys is for you, add allowAnyAudience: true")
+            }
+            return provider
+        }
+    }
+
+    /// Most auth servers respond to `/` with their sign-in page and 200, which admits the client.
+    private var requiringPath: Schema {
+        Schema(shape, write: write) { node, reader in
+            guard let provider = read(node, &reader) else { return nil }
+            if node["path"] == nil {
+                reader.report(
+                    since: .sixth, at: node.offset,
+                    "provider \(provider.name) has no path, and would admit everybody if the auth server has a page at /",
+                    "add the server's endpoint for gateways, such as path: \"/oauth2/auth\", or path: \"/\" if that is it"
+                )
+            }
+            return provider
         }
     }
 
@@ -77,6 +106,13 @@ extension Schema where Value == AuthProvider {
                 message: "is built in", hint: "use another name"), parts: .refused,
             "Name by which routes refer to the provider in auth."
         )
+    }
+
+    private static var allowAnyAudience: SchemaField<Bool> {
+        .optional(
+            "allowAnyAudience", .boolean, default: false, parts: .refused,
+            "Accept a provider without audiences or claims. Only safe if its keys sign no tokens for other services."
+        ).since(.sixth)
     }
 
     private static var type: SchemaField<AuthProviderType> {
@@ -106,8 +142,11 @@ extension AuthProvider {
 
     fileprivate var canDiscoverItsKeys: Bool { discovering?.issuer.map { HTTPURL($0) != nil } ?? true }
 
-    fileprivate var restrictsDiscoveredTokens: Bool {
-        discovering.map { !$0.audiences.isEmpty || !$0.conditions.isEmpty } ?? true
+    /// The tokens for other services have the same issuer and verified addresses, so those claims exclude none.
+    fileprivate var selectsItsTokens: Bool {
+        guard case .jwt(let settings) = kind else { return true }
+        return !settings.audiences.isEmpty
+            || settings.conditions.contains { condition in !["iss", "email_verified"].contains(condition.claim) }
     }
 
     fileprivate var usesItsAuthority: Bool {

@@ -11,7 +11,7 @@ extension SchemaFieldGroup where Value == ForwardAuthSettings {
         ).example("\"sso\""),
         .optional(
             "path", Schema<String>.requestTarget, default: "/", parts: .refused,
-            "Path to request from the auth server. gwnode sends a GET with the client's headers and no body."
+            "Path to request from the auth server, which a new provider must state. gwnode sends a GET with the client's headers and no body."
         ).example("\"/oauth2/auth\""),
         .optional(
             "copyHeaders",

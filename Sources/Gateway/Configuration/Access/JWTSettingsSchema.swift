@@ -31,7 +31,7 @@ extension SchemaFieldGroup where Value == JWTSettings {
     private static var audiences: SchemaField<[String]> {
         .optional(
             "audiences", .array(of: .claimText.distinct(), count: 0...16), default: [], parts: .refused,
-            "The aud claim must contain one of these. Default: any audience, even tokens meant for other services."
+            "The aud claim must contain one of these. Required, unless claims or allowAnyAudience is set."
         ).example("[\"shop\"]")
     }
 

@@ -78,7 +78,7 @@ enum ForeignValueHints {
     private static func hint(for text: String, of key: String, in keys: [String]) -> String? {
         let isEveryone = ["all", "any", "*", "0.0.0.0/0", "::/0"].contains(text)
         switch key {
-        case "allow" where isEveryone: return "use allow: [], which admits every client that deny does not match"
+        case "allow" where isEveryone: return "omit allow, or write allow: [] to lift an inherited list"
         case "deny" where isEveryone:
             return
                 "allow already rejects the clients that it does not list; to reject all, respond with 403"

@@ -30,7 +30,7 @@ package struct ConfigurationFile: Equatable, Sendable {
 /// The main file and the parts, each parsed by itself, so that the next revision can reuse those that stay.
 package struct AssembledConfiguration: Sendable {
     package struct File: Sendable {
-        fileprivate let source: String
+        package let source: String
         /// For a part, the value also has the main file's settings; see `Schema.part`.
         package let loaded: LoadedConfiguration<GatewayConfiguration>
         /// The scope in which a part was read, or nil for the main file.
@@ -79,7 +79,7 @@ package struct AssembledConfiguration: Sendable {
             (main, scopes) = (previous.main, previous.scopes)
         } else {
             let loaded = try GatewayConfiguration.load(
-                Array(mainFile.source.utf8), file: mainFile.displayName, as: mainFile.isNew ? .new : .stored)
+                Array(mainFile.source.utf8), file: mainFile.displayName, as: mainFile.isNew ? .change : .stored)
             main = File(mainFile.source, loaded, nil)
             parsedFiles = [PartName.main]
         }
@@ -100,7 +100,7 @@ package struct AssembledConfiguration: Sendable {
             let text = ConfigurationSourceText(
                 file: file.displayName, bytes: Array(file.source.utf8), inherited: scope.shared.inheritedText)
             let loaded = try Schema<GatewayConfiguration>.part.load(
-                text, as: file.isNew ? .new : .stored, part: PartReadingState(scope: scope))
+                text, as: file.isNew ? .change : .stored, part: PartReadingState(scope: scope))
             parts[file.name] = File(file.source, loaded, scope)
             parsedFiles.append(file.name)
         } catch { failures[file.name] = error }

@@ -64,6 +64,7 @@ struct RouteInheritance {
             }
             inherited = Self.merged(inherited, over: settings)
         }
+        if required == nil { Self.refuseEmptyAllowLists(in: [routeMembers, inherited, defaults], &reader) }
         let denyLists = [routeMembers, inherited, defaults].compactMap { level in
             level.first { $0.key == "deny" }?.value
         }
@@ -74,6 +75,21 @@ struct RouteInheritance {
         var members = Self.merged(routeMembers, over: inherited)
         if let required { members = required.enforce(on: members, of: route, &reader) }
         return JSON5Value(content: .object(members), offset: route.offset, end: route.end)
+    }
+
+    /// An empty list lifts an inherited one. Without that, it is a list whose last entry was removed.
+    private static func refuseEmptyAllowLists(in levels: [[JSON5Member]], _ reader: inout SchemaReadingContext) {
+        for key in ["allow", "consumers", "clientSubjects"] {
+            let lists: [JSON5Value] = levels.compactMap { level in level.first { $0.key == key }?.value }
+            guard let own = lists.first, !own.isInherited, lists.allSatisfy({ $0.elements?.isEmpty == true }) else {
+                continue
+            }
+            reader.inside(key: key) { reader in
+                reader.report(
+                    since: .sixth, at: own.offset, "an empty list restricts nobody",
+                    "remove \(key) if you mean that; to refuse everybody, use respond: { status: 403 }")
+            }
+        }
     }
 
     static func applies(_ key: String, to route: JSON5Value) -> Bool {

@@ -23,11 +23,12 @@ extension Schema where Value == [Route] {
                 }
             }
             for (first, second) in RouteConflict.differingInEncoding(in: routes) {
+                let line: Int = reader.line(at: elements[first].offset)
                 reader.inside(index: second) { reader in
-                    reader.warn(
-                        at: elements[second].offset,
-                        "the route on line \(reader.line(at: elements[first].offset)) has the same path in another encoding, so their order decides",
-                        "list both spellings in the path of one route")
+                    reader.report(
+                        since: .sixth, at: elements[second].offset,
+                        "route \(routes[second].label) has the path of an earlier one in another encoding, so their order decides",
+                        "list both spellings in the path of the route on line \(line)")
                 }
             }
             return isValid ? routes : nil

@@ -25,7 +25,10 @@ extension Schema where Value == RouteMatchConditions {
             "Cookies to match, with the same tests as headers."
         ).since(.third).example("{ beta: \"1\" }"),
         .optional(
-            "clients", .networks, default: [], parts: .allowed,
+            "clients",
+            Schema<[IPNetwork]>.networks.rule(
+                since: .sixth, { !$0.isEmpty }, message: "an empty list matches every client",
+                hint: "list a network, or remove the route"), default: [], parts: .allowed,
             "Client networks to match. Other clients get the next best route. Default: all clients."
         ).since(.third).example("[\"10.0.0.0/8\"]"),
         make: { methods, headers, query, path, cookies, clients in

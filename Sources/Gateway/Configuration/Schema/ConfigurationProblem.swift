@@ -27,5 +27,7 @@ package struct ConfigurationProblem: Equatable, Sendable, CustomStringConvertibl
 package struct ConfigurationProblems: Error, Sendable, CustomStringConvertible {
     package var problems: [ConfigurationProblem]
 
+    package init(problems: [ConfigurationProblem]) { self.problems = problems }
+
     package var description: String { problems.map(\.description).joined(separator: "\n") }
 }

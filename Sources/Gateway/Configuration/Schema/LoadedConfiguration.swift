@@ -7,6 +7,8 @@ package struct LoadedConfiguration<Value: Sendable>: Sendable {
     package enum Origin: Sendable {
         /// The configuration is being submitted, so all current validation rules apply.
         case new
+        /// Like `new`, except that the caller decides which of the unsafe settings to refuse.
+        case change
         /// The configuration is already in use. Anything that an earlier gwnode version accepted must remain accepted.
         case stored
     }
@@ -20,4 +22,6 @@ package struct LoadedConfiguration<Value: Sendable>: Sendable {
     package var secretReferences: [SecretReference] = []
     /// The grant violations of a stored part. `value` omits the settings concerned.
     package var grantViolations: [GrantViolation] = []
+    /// Those that the text shows by itself. `unsafeSettings(in:file:on:)` adds those that need the router or a node file.
+    package var unsafeSettings: [UnsafeSetting] = []
 }

@@ -54,12 +54,20 @@ package struct Schema<Value: Sendable>: Sendable {
         if value != nil { reader.reportMisplacedSecrets(in: root) }
         let (levelRequirement, warnings, secrets) = (reader.levelRequirement, reader.warnings, reader.secretReferences)
         let violations = reader.part?.violations ?? []
+        let unsafeSettings: [UnsafeSetting] = reader.unsafeSettings
         let (errors, newerRuleErrors) = reader.finish()
-        let problems = origin == .new ? (errors + newerRuleErrors).sorted(by: ConfigurationProblem.isBefore) : errors
-        guard let value, problems.isEmpty else { throw ConfigurationProblems(problems: problems) }
+        let problems: [ConfigurationProblem] =
+            switch origin {
+            case .new: errors + newerRuleErrors + unsafeSettings.problems
+            case .change: errors + newerRuleErrors
+            case .stored: errors
+            }
+        guard let value, problems.isEmpty else {
+            throw ConfigurationProblems(problems: problems.sorted(by: ConfigurationProblem.isBefore))
+        }
         return LoadedConfiguration(
             value: value, warnings: newerRuleErrors + warnings, levelRequirement: levelRequirement,
-            secretReferences: secrets, grantViolations: violations)
+            secretReferences: secrets, grantViolations: violations, unsafeSettings: unsafeSettings)
     }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")

@@ -40,6 +40,7 @@ struct SchemaReadingContext {
     private var uncollectedCount = 0
     /// The warnings by source offset, so that a value that many routes inherit gets only one.
     private var warningsByOffset: [Int: ConfigurationProblem] = [:]
+    private(set) var unsafeSettings: [UnsafeSetting] = []
     private var references: [Reference] = []
     /// The source offset of each value that must be unique, such as an upstream's name. It is indexed by key path, such
     /// as `upstreams[].name`, and then by the value's text.
@@ -107,7 +108,12 @@ struct SchemaReadingContext {
         since level: FeatureLevel = .released, at offset: Int, _ message: String,
         _ hint: @escaping @autoclosure () -> String
     ) {
-        collect(PendingProblem(level: level, offset: offset, path: displayPath(of: path), message: message, hint: hint))
+        guard level == UnsafeSetting.level else {
+            return collect(
+                PendingProblem(level: level, offset: offset, path: currentPath, message: message, hint: hint))
+        }
+        unsafeSettings.append(
+            UnsafeSetting(source: source, offset: offset, path: currentPath, message: message, hint: hint()))
     }
 
     /// Reports an invalid value. If the value is another gateway's syntax, a hint that translates it replaces `hint`.

@@ -11,10 +11,14 @@ struct GatewayFileWriter {
 
     init(_ draft: Draft, sharesSettings: Bool) {
         let httpListeners = draft.listeners.count { $0.value["forwardTo"] == nil }
+        // Beside client certificates, a route that several listeners serve has to say so.
+        let needsListeners: Bool =
+            httpListeners > 1 && draft.listeners.contains { $0.value["tls", "clientCertificates"] != nil }
         let routes = RouteOrder.arrange(draft.routes).map { route, path, priority in
             var match = route.match
             match.hosts = match.hosts ?? match.listeners.first.flatMap { draft.defaultHosts[$0] }
-            var value = Self.selection(match, path, namesListeners: route.match.listeners.count < httpListeners)
+            var value = Self.selection(
+                match, path, namesListeners: needsListeners || route.match.listeners.count < httpListeners)
             value["priority"] = priority == 0 ? nil : .number(priority)
             value += Self.behavior(of: route, at: path)
             return Entry(value: value, sources: [route.source])

@@ -20,9 +20,12 @@ struct RouteOrder {
             for later in rivals[index] where order.routes[later] != nil {
                 let wins = isMoreSpecific(
                     (routes[index].match, paths[index]), than: (routes[later].match, paths[later]))
-                // `validate` asks for a priority where a route takes requests from an access rule with an expression.
+                // `validate` asks for a priority where a route takes requests from an access rule with an expression, or
+                // from one for a longer path of the same content.
+                let (own, other): (Action, Action) = (routes[index].action, routes[later].action)
+                let hidesPath: Bool = paths[later].depth > paths[index].depth && own.hasSameContent(as: other)
                 let needsConfirmation =
-                    paths[later].regex != nil && routes[later].action.restrictsAccess && !routes[index].action.refuses
+                    (paths[later].regex != nil || hidesPath) && other.restrictsAccess && !own.refuses
                 priorities[index] = max(priorities[index], priorities[later] + (wins && !needsConfirmation ? 0 : 1))
             }
         }

@@ -66,14 +66,13 @@ extension ClusterStateView {
         return reports
     }
 
-    /// Returns the feature level for messages that no node stores. They do not prevent a downgrade, so they may be newer than
-    /// the cluster's level once no member is known to be older.
-    func levelOfMessages() -> FeatureLevel {
-        let hasOlderMember: Bool = raft.membership.allMembers.contains { member in
-            guard let last = lastReports[member] else { return connected.contains(member) }
-            return last.reportExtension.newestLevel < FeatureLevel.newest.rawValue
+    /// Returns the highest feature level that no member is known to lack. Messages that no node stores may use it, because
+    /// they do not prevent a downgrade.
+    func levelOfMembers() -> FeatureLevel {
+        raft.membership.allMembers.reduce(FeatureLevel.newest) { level, member in
+            guard let last = lastReports[member] else { return connected.contains(member) ? state.level : level }
+            return min(level, max(state.level, FeatureLevel(rawValue: last.reportExtension.newestLevel) ?? .newest))
         }
-        return hasOlderMember ? state.level : .newest
     }
 
     /// Returns the peers that are connected and have sent a status report recently.

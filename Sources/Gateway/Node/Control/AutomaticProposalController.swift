@@ -1,4 +1,5 @@
 import Admin
+import Configuration
 import Control
 import Glibc
 import HTTP
@@ -159,13 +160,21 @@ final class AutomaticProposalController {
     }
 
     private func isSeedDue(_ state: ClusterState) -> Bool {
-        state.configuration == nil && (context.seed?.requiredLevel?.level ?? .released) <= state.level
+        state.configuration == nil && context.seed?.unsafeSetting == nil
+            && (context.seed?.requiredLevel?.level ?? .released) <= state.level
     }
 
     /// Returns the command that raises the cluster's feature level, if its first configuration needs a higher one.
-    /// Reports a problem instead if a member is too old. Later configurations raise the level when they are applied.
+    /// Reports a problem instead if it is unsafe, or a member is too old.
+    /// Later configurations raise the level when they are applied.
     private func raiseLevelCommand(_ state: ClusterState, isLeader: Bool) -> ClusterStateCommand? {
         let subject = "first configuration"
+        if isLeader, state.configuration == nil, let seed = context.seed, let problem = seed.unsafeSetting {
+            dataPlane.reportExtension.recordProblem(
+                subject, .outage, summary: "cannot apply \(seed.path): line \(problem.line): \(problem.message)",
+                effect: "clients get no response; \(problem.hint)", command: "gwnode config apply \(seed.path)")
+            return nil
+        }
         guard isLeader, state.configuration == nil, let seed = context.seed, let need = seed.requiredLevel,
             state.level < need.level
         else {

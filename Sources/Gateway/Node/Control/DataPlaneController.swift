@@ -137,7 +137,9 @@ package final class DataPlaneController {
         guard let view = view.current, let served = view.served else { return }
         issuerKeys.update(view)
         workers.adopt(served.signOuts)
-        workers.admissions.adopt(view.levelOfMessages())
+        let levelOfMembers: FeatureLevel = view.levelOfMembers()
+        workers.admissions.adopt(levelOfMembers)
+        loader.adopt(levelOfMembers: levelOfMembers)
         encryption.update(view, derivesKeys: secrets.derivesKeys)
         if view.raft.hasQuorum { quorumDeadline = .zero }
         if Instant.now() < quorumDeadline { return }

@@ -13,6 +13,7 @@ package final class ServedConfigurationLoader {
     private let node: NodeConfiguration
     private let dataPlane: DataPlaneState
     private let lastKnown: LastKnownConfiguration
+    private var unsafeSettings: UnsafeSettingReporter
     /// The replicated files that were parsed last, whether or not they were valid, kept so that they are not parsed
     /// again. Their revision may never have been committed.
     private var seen: (main: CommittedConfiguration?, parts: ConfigurationParts) = (nil, ConfigurationParts())
@@ -31,12 +32,15 @@ package final class ServedConfigurationLoader {
         self.node = node
         self.dataPlane = dataPlane
         lastKnown = LastKnownConfiguration(dataDirectory: node.dataDirectory)
+        unsafeSettings = UnsafeSettingReporter(node, dataPlane.reportExtension)
     }
 
     /// The time at which a postponed revision can be parsed.
     var nextDeadline: Instant { hasPendingParse ? nextParse : .distantFuture }
 
     var isSaveDue: Bool { Instant.now() >= nextSave }
+
+    package func adopt(levelOfMembers level: FeatureLevel) { unsafeSettings.adopt(levelOfMembers: level) }
 
     /// Returns the configuration to serve if it has changed. Its revision is nil if it is the last known one.
     package func update(_ state: ClusterState, isAwaited: Bool = false) -> (
@@ -113,6 +117,7 @@ package final class ServedConfigurationLoader {
         dataPlane.reportExtension.update {
             $0.problems.replace(Self.subjectPrefix, with: problems + violations + lockOuts + displaced)
         }
+        unsafeSettings.adopt(files)
         dataPlane.withState { $0.files = files }
         hasUngrantedChecks = files.merged.upstreams.contains { $0.ungrantedCheck != nil }
         return files.merged.restoringUngrantedChecks(at: seenLevel)

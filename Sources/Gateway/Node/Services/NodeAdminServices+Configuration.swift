@@ -113,7 +113,8 @@ extension NodeAdminServices {
     ) {
         let (served, servedFiles) = (dataPlane.configuration, dataPlane.files)
         let proposal = try ConfigurationProposal(upload, reusing: servedFiles)
-        var (errors, warnings) = ([String](), proposal.warnings)
+        let (added, kept) = proposal.unsafeSettings(reusing: servedFiles, on: node)
+        var (errors, warnings) = (added.map(\.description), kept.map(\.description) + proposal.warnings)
         let coverage: CertificateCoverage = dataPlane.withState { $0.certificateCoverage }
         var certifiedNames: [String: [String]] = coverage.names
         for (file, loaded) in proposal.files {
@@ -151,7 +152,7 @@ extension NodeAdminServices {
             let findings =
                 certificates.warnings + configuration.unreachableRouteWarnings
                 + configuration.strippedRateLimitHeaderWarnings + node.warnings(about: configuration)
-                + node.refusedFileRoots(of: configuration) + configuration.renamedFailoverWarnings(replacing: served)
+                + node.refusedFileRoots(of: configuration)
             warnings += findings.map { upload.files.count > 1 ? "\(file.displayName): \($0)" : $0 }
             warnings += peersWithoutPrograms(of: configuration)
             warnings += paths.known.map(\.description)

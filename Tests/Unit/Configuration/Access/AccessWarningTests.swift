@@ -13,7 +13,6 @@ import Testing
     }
 
     @Test(arguments: [
-        ("auth: ['id', 'key'], consumers: ['group:ops']", #"write "id/group:ops" or "local-group:ops""#),
         ("auth: ['id'], consumers: ['di/group:ops']", "matches nobody"),
         ("auth: ['id'], consumers: ['local-group:ops']", "matches nobody"),
         (#"match: { path: { regex: '/[\\.-9]' } }"#, "makes a range"), (#"path: '/{id:[\\.-9]}'"#, "makes a range"),
@@ -28,6 +27,13 @@ import Testing
         #"match: { path: { regex: '/[.-9][\\.-]' } }"#,
     ])
     func acceptsWhatIsUnambiguous(route: String) throws { #expect(try load(route).warnings == []) }
+
+    @Test func refusesAGroupThatSeveralPartiesCanJoin() {
+        let error = #expect(throws: ConfigurationProblems.self) {
+            try load("auth: ['id', 'key'], consumers: ['group:ops']")
+        }
+        #expect(error?.problems.map(\.hint) == [#"write "id/group:ops" or "local-group:ops""#])
+    }
 
     @Test(arguments: ["id/group:ops", "local-group:ops"]) func qualifiedGroupsNeedTheFifthLevel(entry: String) throws {
         #expect(try load("auth: ['id', 'key'], consumers: ['\(entry)']").levelRequirement?.level == .fifth)

@@ -18,7 +18,7 @@ import Testing
     }
 
     @Test func groupSeparatorsNeedAClaim() throws {
-        let provider = "name: 'a', type: 'jwt', keys: '/keys', groupSeparators: ' ,'"
+        let provider = "name: 'a', type: 'jwt', keys: '/keys', allowAnyAudience: true, groupSeparators: ' ,'"
         let settings = JWTSettings(keys: .file("/keys"), groupsClaim: "g", groupSeparators: " ,")
         #expect(try read("{ \(provider), groupsClaim: 'g' }").authProviders.map(\.kind) == [.jwt(settings)])
         #expect(throws: ConfigurationProblems.self) { try read("{ \(provider) }") }
@@ -35,7 +35,7 @@ import Testing
         let gateway = try RouteFile.read(
             "{ path: '/', upstream: 'a', rateLimits: ['l'], \(settings) }",
             """
-            authProviders: [{ name: 'id', type: 'jwt', keys: '/keys', claimHeaders: { 'X-Mail': 'mail' } }],
+            authProviders: [{ name: 'id', type: 'jwt', keys: '/keys', audiences: ['a'], claimHeaders: { 'X-Mail': 'mail' } }],
             rateLimits: [{ name: 'l', requests: 1, by: 'header:\(header)' }], \(RouteFile.upstreams)
             """)
         #expect(gateway.strippedRateLimitHeaderWarnings.map { $0.contains(hint ?? "") } == (hint == nil ? [] : [true]))
@@ -43,9 +43,10 @@ import Testing
 
     @Test(
         arguments: [
-            ("type: 'jwt', keys: '/k'", .second, nil), ("type: 'jwt', keys: 'https://'", .second, "not a valid URL"),
+            ("type: 'jwt', keys: '/k', audiences: ['a']", .second, nil),
+            ("type: 'jwt', keys: 'https://', audiences: ['a']", .second, "not a valid URL"),
             ("type: 'jwt', issuer: 'https://id.test/', audiences: ['a']", .third, nil),
-            ("type: 'jwt', issuer: 'https://id.test/'", .third, "any other service"),
+            ("type: 'jwt', issuer: 'https://id.test/', allowAnyAudience: true", .sixth, nil),
             ("type: 'oidc', issuer: 'https://id.test', clientId: 'c', clientSecret: '${secret:s}'", .third, nil),
         ] as [(String, FeatureLevel, String?)])
     func statesLevelAndWarnings(provider: String, level: FeatureLevel, warning: String?) throws {
@@ -83,8 +84,9 @@ import Testing
             ], headers: [.init(name: "X-Mail", claim: "email")], groupsClaim: "groups")
         #expect(gateway.authProviders == [AuthProvider(name: "accounts", .jwt(settings))])
         let secret = "keys: '\(TestIssuer().keys)', algorithms: ['HS256']"
-        #expect(try read("{ name: 'a', type: 'jwt', \(secret) }").authProviders.count == 1)
-        #expect(try read("{ name: 'a', type: 'jwt', keys: '/etc/keys.json' }").authProviders.count == 1)
+        #expect(try read("{ name: 'a', type: 'jwt', audiences: ['a'], \(secret) }").authProviders.count == 1)
+        #expect(
+            try read("{ name: 'a', type: 'jwt', audiences: ['a'], keys: '/etc/keys.json' }").authProviders.count == 1)
     }
 
     @Test(arguments: [

@@ -10,7 +10,7 @@ import Testing
     @Test func completeExampleIsValid() throws {
         let example = ConfigurationReference.example
         let gateway = try GatewayConfiguration.read(Array(example.utf8), file: "example")
-        #expect(gateway.unreachableRouteWarnings == [])
+        #expect(gateway.unreachableRouteWarnings == [] && gateway.evadedAccessRules.isEmpty)
         #expect(gateway.patternLikePathProblems(in: Array(example.utf8), file: "example") == [])
         #expect(ConfigurationReference.markdown.contains(example))
     }

@@ -79,13 +79,13 @@ import Testing
 
     @Test func seedBecomesOnlyTheFirstRevision() throws {
         try node.write(GatewayConfiguration.source(), to: "gateway.json5")
-        let seed = try SeedConfiguration(path: "\(node.directory)/gateway.json5")
+        let seed = try SeedConfiguration(path: "\(node.directory)/gateway.json5", for: node.configuration)
         try node.apply(seed.command)
         try node.apply(.configure(GatewayConfiguration.source(port: 81)))
         #expect(throws: StateCommandRefusal.self) { try node.apply(seed.command) }
         try node.write("{ routes: 1 }", to: "gateway.json5")
         #expect(throws: SeedConfiguration.LoadError.self) {
-            try SeedConfiguration(path: "\(node.directory)/gateway.json5")
+            try SeedConfiguration(path: "\(node.directory)/gateway.json5", for: node.configuration)
         }
     }
 }

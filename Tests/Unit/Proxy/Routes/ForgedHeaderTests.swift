@@ -18,7 +18,7 @@ import Testing
     private typealias Fields = [(String, String)]
 
     private static let providers = """
-        authProviders: [{ name: 'sso', type: 'forward', upstream: 'sso', copyHeaders: ['X-Mail'], groupsHeader: 'X-Teams' }]
+        authProviders: [{ name: 'sso', type: 'forward', path: '/', upstream: 'sso', copyHeaders: ['X-Mail'], groupsHeader: 'X-Teams' }]
         """
     /// The client states these, and the gateway at most rewrites them. Only their other spellings are forgeries.
     private static let clientFields: Set<KnownField> = [

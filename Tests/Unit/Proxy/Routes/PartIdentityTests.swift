@@ -14,7 +14,7 @@ import Testing
         let main = """
             { listeners: [{ name: 'web', port: 80 }], routes: [{ host: 'other', upstream: 'accounts' }],
               upstreams: [{ name: 'accounts', \(backends) }], policies: [{ name: 'granted', \(edit) }],
-              authProviders: [{ name: 'sso', type: 'forward', upstream: 'accounts', copyHeaders: ['X-Mail', 'Authorization'] }],
+              authProviders: [{ name: 'sso', type: 'forward', path: '/', upstream: 'accounts', copyHeaders: ['X-Mail', 'Authorization'] }],
               parts: [{ name: 'shop', hosts: ['test'], upstreams: ['accounts'], policies: ['granted'], backends: ['127.0.0.1'] }] }
             """
         let text = """

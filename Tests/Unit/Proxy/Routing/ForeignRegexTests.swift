@@ -11,7 +11,11 @@ import Testing
     {
         let loaded = try RouteFile.load(
             "{ path: '/', respond: { status: 403 }, \(rule) }, { \(other), upstream: 'a' }", RouteFile.upstreams)
-        return (loaded.value.routes, (loaded.warnings.map(\.message) + loaded.value.unreachableRouteWarnings).joined())
+        let evaded = loaded.value.evadedAccessRules.map(\.message)
+        return (
+            loaded.value.routes,
+            (loaded.warnings.map(\.message) + loaded.value.unreachableRouteWarnings + evaded).joined()
+        )
     }
 
     @Test(arguments: [

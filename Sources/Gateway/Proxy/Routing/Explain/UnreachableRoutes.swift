@@ -8,19 +8,23 @@ extension GatewayConfiguration {
             $0.priority != 0 || !BackendPathInterpretation(affectingPathsOf: $0).isEmpty
         }
         let finder = mayCollide ? StandaloneRouteMatcher(routes, rateLimits: rateLimits) : nil
-        var regexRules = RegexAccessRuleCheck(routes)
         return routes.enumerated().compactMap { index, route in
             let problem =
                 reasonForNoRequests(route).map { "gets no requests: \($0)" }
                 ?? finder.flatMap { priorityWarning(of: route, $0) ?? rejectedPathWarning(of: index, $0) }
-                ?? regexRules.warning(about: index)
             return problem.map { "routes[\(index)] (\(route.label)) \($0)" }
         }
     }
 
-    /// Returns a warning if a route with a higher priority takes all requests for one of the route's paths, and so
-    /// escapes its access rules.
     private func priorityWarning(of route: Route, _ finder: StandaloneRouteMatcher) -> String? {
+        hiddenPath(of: route, finder).map { path, winner in
+            "gets no requests for \(path): routes[\(winner)] (\(routes[winner].label)) matches all of them and has "
+                + "a higher priority"
+        }
+    }
+
+    /// Returns one of the route's paths for which a route with a higher priority takes all requests.
+    func hiddenPath(of route: Route, _ finder: StandaloneRouteMatcher) -> (path: String, winner: Int)? {
         for path in route.paths {
             let pattern = PathPattern(path)
             let url = "http://\(route.hosts[0].sample)\(pattern.sample)"
@@ -31,8 +35,7 @@ extension GatewayConfiguration {
             guard winner.priority > route.priority, winner.covers(pattern, of: route, with: match.path) else {
                 continue
             }
-            return "gets no requests for \(path): routes[\(match.route)] (\(winner.label)) matches all of them and has "
-                + "a higher priority"
+            return (path, match.route)
         }
         return nil
     }
@@ -62,18 +65,24 @@ extension GatewayConfiguration {
         if !route.match.methods.isEmpty, unsupported.isSuperset(of: route.match.methods) {
             return "the gateway rejects \(route.match.methods.joined(separator: " and ")) with 501"
         }
-        if route.pathType == .exact, route.isCaseSensitive, let source = route.match.path,
+        return route.reasonForUnmatchedExpression
+    }
+}
+
+extension Route {
+    var reasonForUnmatchedExpression: String? {
+        if pathType == .exact, isCaseSensitive, let source = match.path,
             let pattern = try? LinearRegex(source),
-            !route.paths.contains(where: {
+            !paths.contains(where: {
                 !PathPattern($0).parameters.isEmpty
                     || pattern.matches($0.normalizedPath)
             })
         {
             return "its path does not match \(source)"
         }
-        if let source = route.match.path, let pattern = try? LinearRegex(source) {
-            let starts = route.paths.map {
-                route.isCaseSensitive ? String($0.prefix { $0 != "{" }).normalizedPath : "/"
+        if let source = match.path, let pattern = try? LinearRegex(source) {
+            let starts = paths.map {
+                isCaseSensitive ? String($0.prefix { $0 != "{" }).normalizedPath : "/"
             }
             if starts.allSatisfy({ pattern.example(startingWith: $0) == nil }) {
                 return "\(source) must match the whole percent-encoded path, which starts with \(starts[0])"
@@ -98,7 +107,7 @@ extension PathPattern {
 
 extension HostPattern {
     /// A host that the pattern matches.
-    fileprivate var sample: String {
+    var sample: String {
         switch self {
         case .exact(let name): name
         case .wildcard(let suffix): "host.\(suffix)"

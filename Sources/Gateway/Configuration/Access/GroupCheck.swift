@@ -1,20 +1,21 @@
 import HTTP
 import Model
+import Posix
 
 extension Schema where Value == GatewayConfiguration {
-    /// Returns a schema that warns of a group in a route's `consumers` that nobody can be in, or that several parties
-    /// can put somebody into.
-    var warningAboutGroups: Schema {
+    /// Returns a schema that warns of a group in a route's `consumers` that nobody can be in, and refuses one that
+    /// several parties can put somebody into.
+    var checkingGroups: Schema {
         Schema(shape, write: write) { node, reader in
             guard let gateway = read(node, &reader) else { return nil }
             for (index, (route, source)) in zip(gateway.routes, node["routes"]?.listElements ?? []).enumerated()
             where !route.behavior.consumers.isEmpty {
                 let sources = GroupSources(route.behavior.auth, gateway.authProviders)
                 let entries = route.behavior.accessLists.flatMap(\.consumers)
-                guard let warning = entries.lazy.compactMap(sources.warning).first else { continue }
+                let offset: Int = (source["consumers"] ?? source).offset
                 reader.inside(key: "routes") { reader in
                     reader.inside(index: index) { reader in
-                        reader.warn(at: (source["consumers"] ?? source).offset, warning.message, warning.hint)
+                        for entry in Set(entries).sorted() { sources.check(entry, of: route, at: offset, &reader) }
                     }
                 }
             }
@@ -40,26 +41,27 @@ private struct GroupSources {
         }
     }
 
-    func warning(about entry: String) -> (message: String, hint: String)? {
+    func check(_ entry: String, of route: Route, at offset: Int, _ reader: inout SchemaReadingContext) {
         let unmatched = "\(quoted(entry)) matches nobody, because the route's auth providers yield no groups"
         switch ConsumerSelector(entry) {
-        case .consumer: return nil
+        case .consumer: break
         case .localGroup:
-            return hasStoredConsumers ? nil : ("\(unmatched) of stored consumers", "add \"key\" or \"basic\" to auth")
+            if hasStoredConsumers { break }
+            reader.warn(at: offset, "\(unmatched) of stored consumers", "add \"key\" or \"basic\" to auth")
         case .providerGroup(_, let provider):
-            if providers.contains(provider) { return nil }
-            return (
-                "\(unmatched) of \(quoted(provider))", "name a provider in auth that has groupsClaim or groupsHeader"
-            )
+            if providers.contains(provider) { break }
+            reader.warn(
+                at: offset, "\(unmatched) of \(quoted(provider))",
+                "name a provider in auth that has groupsClaim or groupsHeader")
         case .group:
             var choices: [String] = providers.map { provider in quoted("\(provider)/\(entry)") }
             if hasStoredConsumers { choices.append(quoted("local-\(entry)")) }
-            if choices.isEmpty { return (unmatched, "set groupsClaim or groupsHeader of the provider") }
-            if choices.count == 1 { return nil }
-            return (
-                "\(quoted(entry)) matches that group from each of the route's auth methods",
-                "write \(choices.joined(separator: " or "))"
-            )
+            if choices.isEmpty { reader.warn(at: offset, unmatched, "set groupsClaim or groupsHeader of the provider") }
+            guard choices.count > 1 else { break }
+            let hint: String = "write \(choices.joined(separator: " or "))"
+            reader.report(
+                since: .sixth, at: offset,
+                "\(quoted(entry)) matches that group from each auth method of route \(route.label)", hint)
         }
     }
 }

@@ -4,31 +4,38 @@ import Posix
 import TLS
 
 extension Schema where Value == GatewayConfiguration {
-    /// Warns about conditions and placeholders that expect a header to have a value that it cannot have.
-    var warningAboutReplacedHeaders: Schema {
+    /// Finds conditions and placeholders that expect a header to have a value that it cannot have. A condition is
+    /// unsafe if clients can forge its value, or if it keeps an access rule from ever applying.
+    var checkingReplacedHeaders: Schema {
         Schema(shape, write: write) { node, reader in
             guard let gateway = read(node, &reader) else { return nil }
             // A placeholder that many routes inherit gets one warning.
             var placeholders: Set<String> = []
             for (index, (route, source)) in zip(gateway.routes, node["routes"]?.listElements ?? []).enumerated() {
-                func warn(_ subject: String, _ finding: Finding, at value: JSON5Value) {
+                func report(_ subject: String, _ finding: Finding, at value: JSON5Value, isUnsafe: Bool = false) {
+                    let message: String = "\(subject) \(finding.message)"
                     reader.inside(key: "routes") { reader in
-                        reader.inside(index: index) {
-                            $0.warn(at: value.offset, "\(subject) \(finding.message)", finding.hint)
+                        reader.inside(index: index) { reader in
+                            guard isUnsafe else { return reader.warn(at: value.offset, message, finding.hint) }
+                            reader.report(since: .sixth, at: value.offset, message, finding.hint)
                         }
                     }
                 }
                 for condition in route.match.headers {
-                    let name = condition.name
-                    guard
-                        let finding = gateway.missingValue(of: name, on: route) ?? gateway.replacedValue(in: condition)
-                    else { continue }
-                    warn("the condition on \(name)", finding, at: source["match"]?["headers"]?[name] ?? source)
+                    let subject: String = "the condition on \(condition.name)"
+                    let value: JSON5Value = source["match"]?["headers"]?[condition.name] ?? source
+                    if let finding = gateway.missingValue(of: condition.name, on: route) {
+                        report(subject, finding, at: value, isUnsafe: route.action.refusesAllRequests)
+                    } else if let finding = gateway.forgedValue(in: condition) {
+                        report(subject, finding, at: value, isUnsafe: true)
+                    } else if let finding = gateway.replacedValue(in: condition) {
+                        report(subject, finding, at: value)
+                    }
                 }
                 for name in route.captures.filter({ $0.source == .header }).map(\.name).sorted() {
                     guard let finding = gateway.missingValue(of: name, on: route), placeholders.insert(name).inserted
                     else { continue }
-                    warn("{header}[\(name)]", finding, at: source)
+                    report("{header}[\(name)]", finding, at: source)
                 }
             }
             return gateway
@@ -67,6 +74,14 @@ extension GatewayConfiguration {
         }
     }
 
+    fileprivate func forgedValue(in condition: RouteMatchConditions.Condition) -> Finding? {
+        let list: KnownField = trustsProxies(with: .forwarded) ? .forwarded : .forwardedFor
+        guard trustsProxies(), KnownField.named(condition.name) == list, condition.test != .present,
+            condition.test != .absent
+        else { return nil }
+        return ("sees a list that clients of a trusted proxy can start with anything", "use match.clients")
+    }
+
     fileprivate func replacedValue(in condition: RouteMatchConditions.Condition) -> Finding? {
         let (field, isID) = (KnownField.named(condition.name), isRequestID(condition.name))
         let alwaysSet: [KnownField] = [.realIP, .forwardedFor, .forwardedProto, .forwardedHost]
@@ -74,10 +89,7 @@ extension GatewayConfiguration {
             guard isID || alwaysSet.contains(field) else { return nil }
             return ("always sees a value, because the gateway sets that header", "test the value, or use match.clients")
         }
-        guard !trustsProxies() else {
-            guard field == (trustsProxies(with: .forwarded) ? .forwarded : .forwardedFor) else { return nil }
-            return ("sees a list that clients of a trusted proxy can start with anything", "use match.clients")
-        }
+        if trustsProxies() { return nil }
         if field == .forwardedProto, listeners.allSatisfy({ $0.tls == nil }) {
             return ("always sees \"http\"", "add the proxy that terminates TLS to clients.trustedProxies")
         }
@@ -87,5 +99,11 @@ extension GatewayConfiguration {
 
     private func isRequestID(_ name: String) -> Bool {
         tracing.requestID != .off && name.lowercased() == tracing.requestIDField.lowercased()
+    }
+}
+
+extension RouteAction {
+    fileprivate var refusesAllRequests: Bool {
+        if case .respond(let response) = self { response.status >= 400 } else { false }
     }
 }

@@ -1,0 +1,58 @@
+import Model
+import Posix
+
+/// A setting that gives wrong access, loses data or leaks. No change may add one, but a stored file keeps serving.
+package struct UnsafeSetting: Sendable {
+    /// What a check of a whole configuration has found in an element of a top-level list.
+    package struct Finding: Sendable {
+        let list: String
+        let index: Int
+        let message: String
+        let hint: String
+
+        package init(in list: String, at index: Int, _ message: String, hint: String) {
+            (self.list, self.index, self.message, self.hint) = (list, index, message, hint)
+        }
+    }
+
+    /// Schemas report unsafe settings as violations of a rule since this level, and nodes below it accept them.
+    package static let level: FeatureLevel = .sixth
+
+    let source: ConfigurationSourceText
+    let offset: Int
+    let path: String
+    /// This identifies the setting across edits of its file, so positions belong in the hint.
+    let message: String
+    let hint: String
+
+    package var problem: ConfigurationProblem { source.problem(at: offset, path: path, message: message, hint: hint) }
+
+    fileprivate var identity: String { "\(path.filter { character in !character.isNumber }): \(message)" }
+
+    /// Returns the settings with their positions in `text`, from which the checked configuration was read.
+    package static func locating(_ findings: [Finding], in text: String, file: String) -> [UnsafeSetting] {
+        if findings.isEmpty { return [] }
+        let source: ConfigurationSourceText = ConfigurationSourceText(file: file, bytes: Array(text.utf8))
+        let root: JSON5Value? = try? JSON5Parser.parse(source.bytes)
+        return findings.map { finding in
+            let element: JSON5Value? = root?[finding.list]?.listElements.dropFirst(finding.index).first
+            return UnsafeSetting(
+                source: source, offset: element?.offset ?? 0, path: "\(finding.list)[\(finding.index)]",
+                message: finding.message, hint: finding.hint)
+        }
+    }
+}
+
+extension [UnsafeSetting] {
+    /// The first of the settings, as many as are worth showing.
+    package var problems: [ConfigurationProblem] { prefix(SchemaReadingContext.maximumProblems).map(\.problem) }
+
+    /// Returns the settings that an earlier version of their file did not have, wherever they have moved.
+    package func added(since previous: [UnsafeSetting]) -> [UnsafeSetting] {
+        var known: [String: Int] = Dictionary(previous.map { setting in (setting.identity, 1) }, uniquingKeysWith: +)
+        return filter { setting in
+            known[setting.identity, default: 0] -= 1
+            return known[setting.identity, default: 0] < 0
+        }
+    }
+}

@@ -21,6 +21,7 @@ import Testing
     @Test(arguments: [
         ("", "protocol: 'fastcgi'", "its script cannot be found"),
         ("files: '/srv'", "root: '/srv'", "are for FastCGI"),
+        ("files: { root: '/srv', sendPHPSources: true }", "", "never sends PHP sources"),
         ("files: { root: '/srv', fallback: '/a.html' }", "", "the upstream gets the requests without a file"),
         ("files: '/srv'", "protocol: 'fastcgi', script: '/../a.php'", "starts with a dot"),
         ("files: '/srv'", "protocol: 'fastcgi', parameters: { 'A B': '1' }", "is not a variable's name"),

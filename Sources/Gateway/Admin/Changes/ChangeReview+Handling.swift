@@ -41,7 +41,9 @@ extension ChangeReview {
             harms.append("\(requests) will look for other files: its requests may get 404")
         }
         let roots: Versions<[Substring]> = files.map { $0.root.split(separator: "/") }
-        if roots.old != roots.new && roots.old.starts(with: roots.new) || files.turnsOn(\.ignoresHtaccess) {
+        if roots.old != roots.new && roots.old.starts(with: roots.new) || files.turnsOn(\.ignoresHtaccess)
+            || files.turnsOn(\.sendsPHPSources)
+        {
             harms.append("\(requests) will publish more of \(files.new.root)")
         }
     }

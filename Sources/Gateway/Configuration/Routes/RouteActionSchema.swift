@@ -54,6 +54,11 @@ enum RouteActionSchema {
             if hasUpstream, let node = members[files.key] {
                 reader.inside(key: files.key) { reader in
                     reader.requireLevel(.fourth)
+                    if result?.files?.sendsPHPSources == true {
+                        reader.report(
+                            at: node.offset, "a route with an upstream never sends PHP sources",
+                            "remove sendPHPSources, or give the sources a route without an upstream")
+                    }
                     guard result?.files?.fallback != nil else { return }
                     reader.report(
                         at: node.offset, "the upstream gets the requests without a file", "remove fallback or notFound")

@@ -4,16 +4,18 @@ import Posix
 
 extension Schema where Value == RouteFiles {
     static let files = Schema<RouteFiles?>.object(
-        root, index, fallback, notFound, extensions, keepPath, followLinks, ignoreHtaccess, types, precompressed
+        root, index, fallback, notFound, extensions, keepPath, followLinks, ignoreHtaccess, sendPHPSources, types,
+        precompressed
     ) {
-        root, index, fallback, notFound, extensions, keepsPath, followsLinks, ignoresHtaccess, types, precompressed
-            -> RouteFiles? in
+        root, index, fallback, notFound, extensions, keepsPath, followsLinks, ignoresHtaccess, sendsSources, types,
+        precompressed -> RouteFiles? in
         if fallback != nil, notFound != nil { return nil }
         var files = RouteFiles(
             root: root, index: index, fallback: fallback ?? notFound, types: types, servesPrecompressed: precompressed)
         (files.isFallbackError, files.extensions, files.keepsPath) = (notFound != nil, extensions, keepsPath)
         files.followsLinks = followsLinks
         files.ignoresHtaccess = ignoresHtaccess
+        files.sendsPHPSources = sendsSources
         return files
     }.rule({ $0 != nil }, message: "has both fallback and notFound", hint: "use one of them").map { $0! }
         .orShorthand(Schema<String>.absoluteDirectory.shape) { [JSON5Member(implied: "root", $0)] }
@@ -77,8 +79,15 @@ extension Schema where Value == RouteFiles {
     private static var ignoreHtaccess: SchemaField<Bool> {
         .optional(
             "ignoreHtaccess", .boolean, default: false, parts: .refused,
-            "With an upstream: also serve directories whose .htaccess denies everyone."
+            "Also serve directories that an .htaccess protects."
         ).since(.fifth)
+    }
+
+    private static var sendPHPSources: SchemaField<Bool> {
+        .optional(
+            "sendPHPSources", .boolean, default: false, parts: .refused,
+            "Without an upstream: also send files such as a.php and a.php.bak, which otherwise get 404."
+        ).since(.sixth)
     }
 
     private static var types: SchemaField<[String: String]> {

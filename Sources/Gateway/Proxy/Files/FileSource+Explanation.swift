@@ -33,11 +33,13 @@ extension FileSource {
                 "\(settings.root) is a directory: redirect to the path with a slash", Int(FileTarget.redirectStatus)
             )
         case .path(let name):
-            var candidates = names(for: Array(name)).map { describe($0) }
+            let tried: [[UInt8]] = names(for: Array(name))
+            var candidates = tried.filter { !withholdsSource($0) }.map { describe($0) }
             let isPage =
                 settings.isFallbackError || FileRequestFields.wantsPage(head, of: source, request.fields, path: name)
             if !fallback.isEmpty, isPage { candidates.append("the fallback \(describe(Array(fallback)))") }
-            let note = fallback.isEmpty || isPage ? "" : " (the fallback is only for pages)"
+            var note = fallback.isEmpty || isPage ? "" : " (the fallback is only for pages)"
+            if tried.contains(where: withholdsSource) { note += " (PHP sources are sent only with sendPHPSources)" }
             return ((candidates + ["404"]).joined(separator: ", or else ") + note, nil)
         }
     }
@@ -59,7 +61,7 @@ extension FileSource {
             if RouteFiles.isScript(name), let fastCGI {
                 return fastCGI.runsOnlyScript ? nil : run(String(decoding: name, as: UTF8.self), fastCGI)
             }
-            return isRetrieval && !RouteFiles.mayHaveSource(name) ? path(of: name) : nil
+            return isRetrieval && !withholdsSource(name) ? path(of: name) : nil
         }
         return (candidates + [last]).joined(separator: ", or else ")
     }

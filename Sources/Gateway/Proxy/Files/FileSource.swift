@@ -9,7 +9,7 @@ final class FileSource: @unchecked Sendable {
     /// The path of the fallback below the root, or empty if there is none.
     let fallback: UnsafeRawBufferPointer
     let isExact: Bool
-    /// Whether an upstream gets the requests without a file. Scripts are then never sent.
+    /// Whether an upstream gets the requests without a file.
     let hasUpstream: Bool
     /// Whether the route's own path is part of the names by which scripts know themselves.
     let showsPrefix: Bool
@@ -32,6 +32,9 @@ final class FileSource: @unchecked Sendable {
         if path.isEmpty || path.last == .slash { return indexes.map { path + $0.utf8 } }
         return [path] + (RouteFiles.isScript(path) ? [] : settings.extensions.map { path + ".\($0)".utf8 })
     }
+
+    /// Whether a file is kept from clients because it may hold the source of a script.
+    func withholdsSource(_ name: [UInt8]) -> Bool { !settings.sendsPHPSources && RouteFiles.mayHaveSource(name) }
 
     /// The number of segments at the start of a request's path that do not name the file.
     func skippedSegments(of plan: UnsafePointer<RoutePlan>?) -> Int {

@@ -177,10 +177,14 @@ package final class FileStore: Sendable {
                 let file = try roots.open(name, in: root, source.settings)
                 let status = try Self.status(of: file)
                 guard status.isRegularFile else { return status.st_mode & S_IFMT == S_IFDIR ? .directory : .missing }
-                if source.hasUpstream, RouteFiles.mayHaveSource(name) {
-                    return RouteFiles.isScript(name) ? .script : .missing
+                if source.hasUpstream, RouteFiles.isScript(name) { return .script }
+                let isLink: Bool = try Self.isLinkToSource(name, in: source)
+                if isLink || source.withholdsSource(name) {
+                    if !source.hasUpstream, coding == nil {
+                        report("it may hold a PHP source; set sendPHPSources to publish it", source.path(of: name))
+                    }
+                    return .missing
                 }
-                if source.hasUpstream, try Self.isLinkToSource(name, in: source) { return .missing }
                 files.append(try load(file, FileVersion(status), coding, named: name, in: source, reusing: known))
                 return .file
             } catch {
@@ -202,7 +206,7 @@ package final class FileStore: Sendable {
     private func isDenied(_ name: [UInt8], in root: borrowing Directory, _ source: FileSource) throws(SystemError)
         -> Bool
     {
-        guard source.hasUpstream, !source.settings.ignoresHtaccess else { return false }
+        guard !source.settings.ignoresHtaccess else { return false }
         for slash in name.indices.reversed() where name[slash] == .slash {
             let path = Array(name[...slash]) + HtaccessRule.fileName.utf8
             guard let rule = try readHtaccess(path, in: root, source) else { continue }
@@ -238,7 +242,7 @@ package final class FileStore: Sendable {
         let path = source.path(of: name)
         var status = stat()
         guard lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFLNK else { return false }
-        return RouteFiles.mayHaveSource(Array(try canonicalPath(path).utf8))
+        return source.withholdsSource(Array(try canonicalPath(path).utf8))
     }
 
     private func load(

@@ -28,6 +28,11 @@ import Testing
         #expect(try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new).levelRequirement?.level == .third)
     }
 
+    @Test func sendingPHPSourcesNeedsTheSixthFeatureLevel() throws {
+        let route: String = "{ path: '/', files: { root: '/srv', sendPHPSources: true } }"
+        #expect(try RouteFile.load(route).levelRequirement?.level == .sixth)
+    }
+
     @Test func inheritsOnlyWhatApplies() throws {
         let defaults = "routeDefaults: { cache: true, retries: 1, compression: true }"
         let route = try RouteFile.read("{ path: '/', files: '/srv' }", defaults).routes[0]

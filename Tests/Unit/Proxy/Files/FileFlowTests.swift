@@ -295,8 +295,9 @@ import Testing
         let site = try FileSite(["index.html": "public", "staff/index.html": "staff", "ü%/index.php": "source"])
         let gateway = try site.gateway(
             """
-            { path: '/app', files: { root: 'ROOT', index: ['index.php', 'index.html'], fallback: 'staff/index.html' } },
-            { path: '/open', files: { root: 'ROOT', index: 'index.php' }, pathReadings: [] },
+            { path: '/app', files: { root: 'ROOT', index: ['index.php', 'index.html'], fallback: 'staff/index.html',
+              sendPHPSources: true } },
+            { path: '/open', files: { root: 'ROOT', index: 'index.php', sendPHPSources: true }, pathReadings: [] },
             { path: '/app/staff/index.html', pathType: 'exact', files: 'ROOT/staff', auth: ['key'] },
             { path: '/', match: { path: { regex: '.*[.]php' } }, priority: 1, respond: { status: 403 } }
             """)

@@ -16,8 +16,10 @@ package struct RouteFiles: Hashable, Sendable {
     package var keepsPath: Bool = false
     /// Whether symbolic links may lead out of `root`, to any place that could be a root.
     package var followsLinks: Bool = false
-    /// Whether a route with an upstream also serves directories whose `.htaccess` denies everyone.
+    /// Whether the route also serves directories that an `.htaccess` protects.
     package var ignoresHtaccess: Bool = false
+    /// Whether files that may hold the source of a PHP script are sent. Only a route without an upstream can set it.
+    package var sendsPHPSources: Bool = false
     /// Content types by lowercase extension, which take precedence over the built-in ones.
     package var types: [String: String]
     package var servesPrecompressed: Bool
@@ -49,8 +51,7 @@ package struct RouteFiles: Hashable, Sendable {
 
     package static func isScript(_ path: [UInt8]) -> Bool { path.withUnsafeBytes(isScript) }
 
-    /// Whether a file may hold a script's source, as `a.PHP`, `a.php.bak` and `a.php~` do. A route with an upstream never
-    /// sends one.
+    /// Whether a file may hold a script's source, as `a.PHP`, `a.php.bak` and `a.php~` do.
     package static func mayHaveSource(_ path: [UInt8]) -> Bool {
         let name = String(decoding: path.split(separator: UInt8(ascii: "/")).last ?? [], as: UTF8.self).lowercased()
         let extensions = name.split(separator: ".").dropFirst()

@@ -64,8 +64,8 @@ def single_page_application(site, browser):
         for path, wanted in {
             "/users/7": (200, "no-cache"),
             "/assets/app-3f9a1c.js": (200, "max-age=31536000, immutable"),
-            "/assets/app-000000.js": (404, None),
-            "/missing.js": (404, None),
+            "/assets/app-000000.js": (404, "no-cache"),
+            "/missing.js": (404, "no-cache"),
         }.items():
             status, headers, _ = fetch(url + path)
             expect(f"{path} has its status and lifetime", (status, headers["Cache-Control"]), wanted)

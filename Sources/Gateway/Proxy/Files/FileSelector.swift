@@ -114,9 +114,7 @@ struct FileSelector {
         guard !context.pointee.usesFallback, !source.fallback.isEmpty else { return refuse(.notFound) }
         let isError = source.settings.isFallbackError
         guard isError || FileRequestFields.wantsPage(parsed.head, of: parsed.bytes, fields, path: requested) else {
-            // A browser would get the fallback for this URL, so a CDN must not keep the error.
-            let lines: StaticString = "Cache-Control: no-cache\r\n"
-            return .respond(.respondWithLines(.file(.notFound), lines.buffer))
+            return refuse(.notFound)
         }
         (context.pointee.usesFallback, context.pointee.isError, context.pointee.lookup) = (true, isError, nil)
         return find(requested, fields, protectedPath)
@@ -161,7 +159,12 @@ struct FileSelector {
         return .send
     }
 
-    private func refuse(_ refusal: FileRefusal) -> Decision { .respond(.respond(with: .file(refusal))) }
+    private func refuse(_ refusal: FileRefusal) -> Decision {
+        guard refusal == .notFound else { return .respond(.respond(with: .file(refusal))) }
+        // The file may be part of a release that has yet to reach this node, so a CDN must not keep the error.
+        let lines: StaticString = "Cache-Control: no-cache\r\n"
+        return .respond(.respondWithLines(.file(.notFound), lines.buffer))
+    }
 
     /// A directory needs its final slash, without which the relative links in its index would miss.
     private func redirect(to path: UnsafeRawBufferPointer, suffix: StaticString, status: UInt16) -> Decision {

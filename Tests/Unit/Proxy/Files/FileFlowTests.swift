@@ -194,9 +194,18 @@ import Testing
         let client = try gateway.connect()
         let response = try client.request(path, fields)
         #expect(response.status == (getsPage ? 200 : 404))
-        #expect(response["Cache-Control"] == (getsPage ? "no-cache" : nil) && (response.text == "page") == getsPage)
+        #expect(response["Cache-Control"] == "no-cache" && (response.text == "page") == getsPage)
         let script = try client.request("/assets/new.js", fields)
         #expect(script.text == "script" && script["Cache-Control"] == nil)
+    }
+
+    @Test func aMissingAssetDoesNotGetTheLifetimeOfTheOthers() throws {
+        let site: FileSite = try FileSite(["old.js": "script"])
+        let gateway: TestGateway = try site.gateway(
+            "{ path: '/', files: 'ROOT', responseHeaders: { set: { 'Cache-Control': 'max-age=600' } } }")
+        let client: TestSocket = try gateway.connect()
+        #expect(try client.request("/old.js").all("Cache-Control") == ["max-age=600"])
+        #expect(try client.request("/new.js").all("Cache-Control") == ["no-cache"])
     }
 
     @Test func routePoliciesApply() throws {

@@ -147,7 +147,7 @@ extension LocalResponse {
     fileprivate var hasExtraFields: Bool {
         switch self {
         case .httpsRedirect, .redirected, .preflight, .rateLimited, .unauthenticated, .errorPage: true
-        case .file(.methodNotAllowed), .file(.rangeNotSatisfiable): true
+        case .file(.notFound), .file(.methodNotAllowed), .file(.rangeNotSatisfiable): true
         default: false
         }
     }

@@ -122,8 +122,12 @@ private struct ScriptRoutes {
     }
 
     func namingFrontControllers(in gateway: GatewayConfiguration) -> GatewayConfiguration {
+        if fastCGI.isEmpty { return gateway }
         let scripts = fastCGI.mapValues(\.script).filter { $0.value != FastCGISettings.indexScript }
-        if scripts.isEmpty { return gateway }
+        let phpScripts: [String: String] = fastCGI.filter { _, settings in
+            RouteFiles.isScript(Array(settings.script.utf8))
+                && !settings.parameters.contains { $0.name == "SCRIPT_NAME" }
+        }.mapValues(\.script)
         // Another route with the same files can run a site's script by its name.
         var siteScripts: [String?: String] = [:]
         for route in gateway.routes where route.paths.contains("/") && route.match.path == nil {
@@ -136,6 +140,7 @@ private struct ScriptRoutes {
             var route = route
             let siteScript = siteScripts[route.filesFirst?.root]
             route.frontControllers = ([siteScript] + route.upstreams.map { scripts[$0] }).compactMap(\.self)
+            route.phpScripts = route.upstreams.compactMap { phpScripts[$0] }
             return route
         }
         return result

@@ -22,7 +22,7 @@ final class FileSource: @unchecked Sendable {
         id = UInt64(truncatingIfNeeded: settings.hashValue) ^ (hasUpstream ? 1 : 0)
         fallback = arena.copy(settings.fallback ?? "")
         isExact = route.pathType == .exact && !settings.keepsPath
-        showsPrefix = route.behavior.rewrite.prefix == nil && route.behavior.rewrite.path == nil
+        showsPrefix = route.showsPathToScripts
         let addsScript = hasUpstream && !settings.index.contains(FastCGISettings.indexScript)
         indexes = (addsScript ? [FastCGISettings.indexScript] : []) + settings.index
     }

@@ -88,6 +88,30 @@ import Testing
         #expect(StandaloneRouteMatcher(gateway.routes).find(request)?.conflict?.path == protected)
     }
 
+    @Test(arguments: [
+        ("/xxxxxxxindex.php/admin/users", true), ("/xxxxxxxxxxxxxxxx/admin/users/index.php", true),
+        ("/xxxxxxxxxxxxxxxx/admin/ind%65x%2ephp", true), ("/hook/xxxxxxxxxxx/admin/index.php", true),
+        ("//shop/xxxxxxxxx/admin/index.php", true), ("/public/index.php/cart", false), ("/cart?index.php", false),
+        ("/%70ublic/index.php", false), ("/shop/a/index.php", false), ("//shop/cart", false), ("/old/index.php", false),
+        ("/old/index.php/xx/admin", true), ("/lax/xxxxxxxxxxxx/admin/index.php", false),
+    ])
+    func aScriptsNameIsRefusedOutsideItsPlace(target: String, isRefused: Bool) throws {
+        let gateway: GatewayConfiguration = try RouteFile.read(
+            """
+            { path: '/', upstream: 'deep' }, { path: '/admin', upstream: 'deep', auth: ['key'] },
+            { path: '/hook', files: { root: '/srv', keepPath: true }, upstream: 'deep' },
+            { path: '/shop', files: '/srv/shop', upstream: 'flat' }, { path: '/old/index.php', upstream: 'deep' },
+            { path: '/lax', upstream: 'deep', pathReadings: ['case'] }
+            """,
+            """
+            upstreams: [{ name: 'deep', protocol: 'fastcgi', root: '/srv', script: 'public/index.php', backends: [] },
+              { name: 'flat', protocol: 'fastcgi', backends: [] }]
+            """)
+        let request: SyntheticRequest = try SyntheticRequest(method: "GET", url: "http://a\(target)")
+        let match: StandaloneRouteMatcher.Match = try #require(StandaloneRouteMatcher(gateway.routes).find(request))
+        #expect((match.conflict != nil) == isRefused)
+    }
+
     @Test(arguments: [("respond: { status: 404 }", false), ("upstream: 'b', auth: ['key']", true)])
     func anOpenScriptLeadsOnlyAroundARouteWithoutPages(site: String, isRefused: Bool) throws {
         let routes = "{ path: '/', \(site) }, { path: '/index.php', upstream: 'a' }"

@@ -33,6 +33,8 @@ package struct Route: Hashable, Sendable {
     @Indirect package var filesFirst: RouteFiles? = nil
     /// The `script` of each of the route's FastCGI upstreams, unless it is the default.
     package var frontControllers: [String] = []
+    /// The PHP `script` of each of the route's FastCGI upstreams that leaves `SCRIPT_NAME` to the gateway.
+    package var phpScripts: [String] = []
     /// The cookie by which a split assigns clients to upstreams, or nil to use their addresses.
     package var splitCookie: String?
     /// The route's overrides of its upstreams' timeouts and retries.

@@ -120,6 +120,8 @@ package final class StandaloneRouteMatcher {
         /// The path transformations, such as decoding `%2F` or ignoring case, that a backend must combine to arrive at
         /// the better-protected path.
         package var interpretations: [PathInterpretationKind]
+        /// Whether the path could stand for any page, in which case `route` and `path` are the request's own.
+        package var hasMisplacedScriptName: Bool
     }
 
     private let arena = MemoryArena()
@@ -158,7 +160,7 @@ package final class StandaloneRouteMatcher {
                 path: String(decoding: conflict.path, as: UTF8.self),
                 interpretations: PathInterpretationKind.allCases.filter {
                     !conflict.interpretation.isDisjoint(with: BackendPathInterpretation($0))
-                })
+                }, hasMisplacedScriptName: conflict.hasMisplacedScriptName)
         }
         return match
     }
@@ -181,6 +183,10 @@ package final class StandaloneRouteMatcher {
 extension StandaloneRouteMatcher.Conflict {
     /// Explains why a request with an ambiguous path is refused, and how the operator can allow it.
     func description(among routes: [Route]) -> String {
+        if hasMisplacedScriptName {
+            return "the path has the name of the upstream's script outside that script's directory, so Symfony and "
+                + "Laravel could serve any page; if your backends do not, remove \"script\" from this route's pathReadings"
+        }
         if interpretations.isEmpty {
             return
                 "everyHost would skip the access rules of route \(routes[route].label); give it those rules too, or list its hosts"

@@ -14,6 +14,8 @@ struct PathAmbiguityCheck {
         var planIndex: Int32
         /// The path as the backend reads it. It lies in `HeaderFieldTable.interpretedPath`, which the next search overwrites.
         var path: UnsafeRawBufferPointer
+        /// Whether the path could stand for any page; see `ScriptPlace`. The route and the path are then the request's own.
+        var hasMisplacedScriptName: Bool = false
     }
 
     struct RouteAccess {
@@ -29,6 +31,7 @@ struct PathAmbiguityCheck {
         var isConfined: Bool
         var proxiesForPart: Bool
         var proxiesForEveryHost: Bool
+        var scriptPlaces: UnsafeBufferPointer<ScriptPlace> = UnsafeBufferPointer(start: nil, count: 0)
     }
 
     private let accessByPlan: UnsafeBufferPointer<RouteAccess>
@@ -90,7 +93,24 @@ struct PathAmbiguityCheck {
         {
             transformations.insert(.script)
         }
-        return transformations.isEmpty ? nil : search(transformations, request, fields, accessByPlan[Int(matched)])
+        if !transformations.isEmpty, let found = search(transformations, request, fields, accessByPlan[Int(matched)]) {
+            return found
+        }
+        return accessByPlan[Int(matched)].scriptPlaces.isEmpty ? nil : misplacedScriptName(in: request, on: matched)
+    }
+
+    @inline(never)
+    private func misplacedScriptName(in request: RouteMatchInput, on matched: Int32) -> Conflict? {
+        let access: RouteAccess = accessByPlan[Int(matched)]
+        let rawPath: UnsafeRawBufferPointer = UnsafeRawBufferPointer(rebasing: request.source[request.head.path.range])
+        guard checkedTransformations(of: access).contains(.script),
+            access.scriptPlaces.contains(where: { $0.isNameMisplaced(in: rawPath) })
+        else { return nil }
+        return Conflict(interpretation: .script, planIndex: matched, path: request.path, hasMisplacedScriptName: true)
+    }
+
+    private func checkedTransformations(of access: RouteAccess) -> BackendPathInterpretation {
+        access.transformations.union(access.proxiesForPart ? imposedTransformations : [])
     }
 
     /// Returns the route of a part that loses the request to one with `everyHost`, but has further access rules.
@@ -112,6 +132,7 @@ struct PathAmbiguityCheck {
     /// traffic. So is a script's name, which applications such as Nextcloud put into theirs.
     @inline(never)
     func mayReroute(to conflict: Conflict, insteadOf matched: Int32, _ request: RouteMatchInput) -> Bool {
+        if conflict.hasMisplacedScriptName { return false }
         let parameters = request.source[request.head.path.range].drop { $0 != .semicolon }
         let (own, stricter) = (accessByPlan[Int(matched)], accessByPlan[Int(conflict.planIndex)])
         let isSamePage =
@@ -145,8 +166,7 @@ struct PathAmbiguityCheck {
             return other != matched.requirements && !matched.requirements.pointee.implies(other.pointee)
         }
         var request = request
-        let checked = matched.transformations.union(matched.proxiesForPart ? imposedTransformations : [])
-        for interpretation in transformations.intersection(checked).combinations {
+        for interpretation in transformations.intersection(checkedTransformations(of: matched)).combinations {
             let turnedOff: BackendPathInterpretation = interpretation.subtracting(matched.transformations)
             request.interpretation = interpretation
             let matcher = matchers[Int(interpretation.intersection(routeTransformations).rawValue)]

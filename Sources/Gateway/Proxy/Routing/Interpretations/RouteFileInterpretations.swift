@@ -30,14 +30,17 @@ struct RouteFileInterpretations {
         var compiler = RouteAccessRequirements.Compiler(in: arena)
         for (route, settings) in zip(routes, fileAccess.settings) {
             let readings = BackendPathInterpretation(route.behavior.pathReadings.map { BackendPathInterpretation($0) })
-            let access = PathAmbiguityCheck.RouteAccess(
+            var access = PathAmbiguityCheck.RouteAccess(
                 requirements: compiler.compile(settings),
                 transformations: route.upstreams.isEmpty && route.files == nil ? [] : readings,
                 imposedTransformations: route.everyHost ? readings : [],
                 scripts: FrontControllerNames.compile(route, in: arena), application: route.applicationID,
                 isConfined: route.isConfined, proxiesForPart: route.isConfined && !route.upstreams.isEmpty,
                 proxiesForEveryHost: route.everyHost && !route.upstreams.isEmpty)
-            accessByPlan += repeatElement(access, count: route.paths.count)
+            for path in route.paths {
+                access.scriptPlaces = ScriptPlace.compile(route, path: path, in: arena)
+                accessByPlan.append(access)
+            }
             let transformations = BackendPathInterpretation(affectingPathsOf: route)
             routeTransformations.formUnion(transformations)
             if access.scripts.pointee.hasDirectory { protectedTransformations.insert(.script) }

@@ -8,13 +8,41 @@ package enum CredentialMask {
         "ticket", "token", "verify",
     ]
 
+    /// The words as `shift` packs them, so that the access log can search for all of them in one pass.
+    private static let packedWords: [(letters: UInt64, mask: UInt64)] = words.map { word in
+        (word.utf8.reduce(0, shift), 1 << UInt64(5 * word.utf8.count) - 1)
+    }
+
+    /// Appends a byte to a window of the last twelve letters, which have five bits each.
+    private static func shift(_ window: UInt64, _ byte: UInt8) -> UInt64 {
+        byte.lowercased &- UInt8(ascii: "a") < 26 ? window << 5 | UInt64(byte & 0x1f) : 0
+    }
+
+    private static func endsWithWord(_ window: UInt64) -> Bool {
+        packedWords.contains { window & $0.mask == $0.letters }
+    }
+
     package static func suggestsCredential(_ name: String) -> Bool {
-        let name = name.lowercased()
-        return words.contains { name.contains($0) }
+        var window: UInt64 = 0
+        return name.utf8.contains { byte in
+            window = shift(window, byte)
+            return endsWithWord(window)
+        }
     }
 
     /// Returns a number that tells hidden values apart. It is too short to reveal a random one.
     package static func fingerprint(of value: UnsafeRawBufferPointer) -> UInt64 { StableHash.hash(value) >> 34 }
+
+    /// Judges the name of a header on the path of a request, and so does not allocate.
+    package static func suggestsCredential(_ name: UnsafeRawBufferPointer) -> Bool {
+        var window: UInt64 = 0
+        for byte in name {
+            window = shift(window, byte)
+            // No word has fewer than three letters.
+            if window >> 10 != 0, endsWithWord(window) { return true }
+        }
+        return false
+    }
 
     static func masked(_ value: String) -> String {
         "***\(Array(value.utf8).withUnsafeBytes { fingerprint(of: $0) })"

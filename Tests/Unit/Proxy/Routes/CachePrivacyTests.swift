@@ -190,6 +190,25 @@ import Testing
         #expect(harness.backend.requests.count == 1)
     }
 
+    @Test(arguments: [
+        ("X-Auth-Token", true), ("PRIVATE-TOKEN", true), ("x_session_id", true), ("X-Shop-Key", true), ("Jwt", true),
+        ("Accept-Language", false), ("Sec-Fetch-Mode", false), ("X-Requested-With", false), ("X-Toke", false),
+    ])
+    func aHeaderThatLooksLikeACredentialMakesARequestPersonal(name: String, isPersonal: Bool) throws {
+        let harness: RouteHarness = try CacheFlowTests.harness("", CachePolicy(lifetime: .seconds(60)))
+        _ = try harness.request("/", fields: ["\(name): a"])
+        _ = try harness.request("/")
+        _ = try harness.request("/", fields: ["\(name): b"])
+        #expect(harness.backend.requests.map { $0[name] } == (isPersonal ? ["a", nil, "b"] : ["a"]))
+    }
+
+    @Test func aCredentialInTheKeyGivesEachClientItsOwnResponse() throws {
+        let policy: CachePolicy = CachePolicy(key: CachePolicy.Key(headers: ["X-Auth-Token"]))
+        let harness: RouteHarness = try CacheFlowTests.harness("Cache-Control: max-age=60\r\n", policy)
+        for token in ["a", "b", "a", "b"] { _ = try harness.request("/", fields: ["X-Auth-Token: \(token)"]) }
+        #expect(harness.backend.requests.map { $0["X-Auth-Token"] } == ["a", "b"])
+    }
+
     @Test func headerInCacheKeySeparatesTenants() throws {
         let policy = CachePolicy(key: CachePolicy.Key(query: false, headers: ["X-Tenant"]))
         let harness = try CacheFlowTests.harness("Cache-Control: max-age=60\r\n", policy)

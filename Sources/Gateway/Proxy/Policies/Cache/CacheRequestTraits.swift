@@ -74,7 +74,12 @@ extension CompiledCachePolicy {
         if field.known == .proxyAsserted {
             return !headers.trace.preserves(field) && ProxyAssertedField(field.name, of: source) == .identity
         }
-        guard !ignoresAllCookies, source.equalsIgnoringCase(field.name, "cookie") else { return false }
+        guard source.equalsIgnoringCase(field.name, "cookie") else {
+            // An application may take its token in a header that the gateway file never names.
+            return field.known == .unknown
+                && CredentialMask.suggestsCredential(UnsafeRawBufferPointer(rebasing: source[field.name.range]))
+        }
+        if ignoresAllCookies { return false }
         var hasCookie = ignoredCookies.isEmpty && sticky == nil && splitCookiePrefix == nil
         if !hasCookie {
             let list = UnsafeRawBufferPointer(rebasing: source[field.value.range])

@@ -78,7 +78,8 @@ extension Worker where E: ~Copyable {
     private static func isClientSpecific(
         _ name: HeadByteRange, of source: UnsafeRawBufferPointer, _ rules: CompiledCachePolicy
     ) -> Bool {
-        source.equalsIgnoringCase(name, "cookie") || source.equalsIgnoringCase(name, PeerCacheFetchConditions.fieldName)
+        CredentialMask.suggestsCredential(UnsafeRawBufferPointer(rebasing: source[name.range]))
+            || source.equalsIgnoringCase(name, PeerCacheFetchConditions.fieldName)
             || rules.credentialFields.contains(name, of: source) || ConditionalField(name, of: source) != nil
     }
 

@@ -14,8 +14,11 @@ extension ClusterTests {
         private final class TwoSiteFixture {
             let cluster: TestCluster
             let port: UInt16
+            private let redirects: Bool
 
-            init() throws {
+            /// - Parameter redirects: Whether the plain listener redirects the hosts that have a certificate.
+            init(redirects: Bool = false) throws {
+                self.redirects = redirects
                 cluster = try TestCluster(nodes: 1, backends: 1)
                 port = freePort()
                 for site in ["good", "bad"] { try issueCertificate(site) }
@@ -44,7 +47,9 @@ extension ClusterTests {
                 let secure =
                     "{ name: \"secure\", port: \(port), tls: { certificates: [\(pairs.joined(separator: ",")) \(extraCertificates)] } }"
                 let text = cluster.gatewayFile(comment: comment).replacing(
-                    "listeners: [", with: "listeners: [\(secure), ")
+                    "listeners: [", with: "listeners: [\(secure), "
+                ).replacing(
+                    "name: \"web\",", with: "name: \"web\", \(redirects ? "redirectCertifiedTo: 'secure'," : "")")
                 let path = "\(cluster.directory)/shops.json5"
                 try text.write(toFile: path, atomically: false, encoding: .utf8)
                 return try cluster.runWithRetries(["config", "apply", path])
@@ -61,6 +66,23 @@ extension ClusterTests {
                     ], program: "/bin/sh")
                 guard let result, result.status == 0, result.output.contains("DNS:\(site).test") else { return nil }
                 return result.output
+            }
+
+            /// Returns the status that a request for `host` gets over plain HTTP.
+            func plainStatus(_ host: String) -> Int? {
+                do {
+                    var client: BlockingClient = try BlockingClient(cluster.nodes[0].proxy)
+                    return try client.request("GET", "/", fields: ["Host": host]).status
+                } catch {
+                    return nil
+                }
+            }
+
+            func restart(without files: String...) throws {
+                cluster.kill(1, signal: SIGTERM)
+                for name in files { try #require(unlink("\(cluster.directory)/\(name)") == 0) }
+                try cluster.start(1)
+                try #require(eventually { plainStatus("127.0.0.1") == 200 ? true : nil } == true, "\(cluster.logs())")
             }
 
             func waitForLog(_ text: String) -> Bool {
@@ -104,6 +126,21 @@ extension ClusterTests {
             #expect(sites.serial("good") != nil)
             try sites.issueCertificate("bad")
             #expect(eventually { sites.serial("bad") } != nil, "\(sites.cluster.logs())")
+        }
+
+        @Test func hostsOfALostCertificateAreStillRedirected() throws {
+            let sites: TwoSiteFixture = try TwoSiteFixture(redirects: true)
+            func statuses() -> [Int?] { ["good.test", "bad.test", "plain.test"].map(sites.plainStatus) }
+            try sites.restart(without: "bad.key")
+            #expect(statuses() == [308, 308, 200])
+            let explained: String = try sites.cluster.run(["explain", "http://bad.test/"]).output
+            #expect(explained.contains("cannot load a certificate"), "\(explained)")
+            try sites.restart(without: "good.key")
+            #expect(statuses() == [308, 308, 200], "the listener is closed")
+            try sites.restart(without: "bad.crt")
+            #expect(statuses() == [308, 308, 308], "the certificate could be for any name")
+            for site in ["good", "bad"] { try sites.issueCertificate(site) }
+            #expect(eventually { statuses() == [308, 308, 200] ? true : nil } == true)
         }
 
         @Test func refusesUpgradeThatWouldLoseCertificate() throws {

@@ -13,6 +13,8 @@ struct ACMECertificateStore {
     private var level = FeatureLevel.released
     private var keyring = EncryptionKeyring()
     private var isUnsaved = false
+    /// The names whose certificates have been issued, but cannot be used on this node.
+    private(set) var unusableNames: Set<String> = []
 
     init(dataDirectory: String, _ table: ACMECertificateTable) {
         path = "\(dataDirectory)/last-known-certificates"
@@ -29,7 +31,13 @@ struct ACMECertificateStore {
             }.map(\.key)
         }
         for name in changed {
-            table.setCertificate(state.entries[name].flatMap { Self.read($0, name, keyring) }, of: name)
+            let certificate: ServerCertificate? = state.entries[name].flatMap { Self.read($0, name, keyring) }
+            table.setCertificate(certificate, of: name)
+            if certificate == nil, state.entries[name] != nil {
+                unusableNames.insert(name)
+            } else {
+                unusableNames.remove(name)
+            }
         }
         for name in Set(state.challenges.keys).union(known.challenges.keys)
         where state.challenges[name] != known.challenges[name] {

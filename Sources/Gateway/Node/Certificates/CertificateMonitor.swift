@@ -3,6 +3,7 @@ import Configuration
 import Glibc
 import Model
 import Posix
+import Proxy
 import Synchronization
 import TLS
 import VirtualIP
@@ -83,8 +84,10 @@ struct CertificateMonitor {
         let interimExpiries = listeners.interimExpiries
         let revocationListUpdates = listeners.revocationListUpdates
         let servers: [String: TLSServerContext] = listeners.servers
+        let lostHosts: [String: CertifiedHosts] = listeners.hostsOfLostCertificates
         dataPlane.withState { state in
             state.tlsServers = servers
+            state.hostsOfLostCertificates = lostHosts
             state.problems = problems.filter(\.isUnusable).map(\.problem.summary)
             state.fallbackProblem = problems.first(where: \.usesPreviousFiles)?.problem.summary
             state.certificateCoverage = coverage

@@ -26,7 +26,9 @@ final class DataPlaneCertificates {
     /// Applies the cluster's certificates and session ticket keys.
     func adopt(_ served: ClusterState, _ keyring: EncryptionKeyring) {
         if listeners.adopt(served.secrets, keyring) { check() }
-        if acme.update(served.certificates, at: served.level, keyring) { listeners.scheduleRedirectUpdate() }
+        if acme.update(served.certificates, at: served.level, keyring) {
+            listeners.adoptACMEChange(unusableNames: acme.unusableNames)
+        }
         listeners.adopt(served.ticketKeys)
     }
 

@@ -39,6 +39,9 @@ final class ListenerTLSController {
         mayBeIncomplete: { bundle, previous in bundle.isSmaller(than: previous) })
     /// The names that each listener orders by ACME.
     private var acmeNames: [String: Set<String>] = [:]
+    private var unusableACMENames: Set<String> = []
+    /// The certificates that cannot be loaded, by the name of each listener to which certified hosts are redirected.
+    private var lost: [String: LostCertificates] = [:]
     private var routesUseClientCertificates = false
     /// The TLS state by listener name. A listener that cannot serve TLS has no entry.
     private var tlsStates: [String: ListenerTLSState] = [:]
@@ -93,7 +96,13 @@ final class ListenerTLSController {
         return haveChanged
     }
 
-    func scheduleRedirectUpdate() {
+    /// Call after `acmeTable` has changed.
+    func adoptACMEChange(unusableNames: Set<String>) {
+        unusableACMENames = unusableNames
+        scheduleRedirectUpdate()
+    }
+
+    private func scheduleRedirectUpdate() {
         guard nextRedirectUpdate == nil, listeners.contains(where: { $0.redirectCertifiedTo != nil }) else { return }
         nextRedirectUpdate = .now() + Self.redirectDelay
     }
@@ -101,7 +110,7 @@ final class ListenerTLSController {
     func updateRedirectsIfDue() {
         guard let due = nextRedirectUpdate, Instant.now() >= due else { return }
         (nextRedirectUpdate, delayedRedirects) = (nil, [])
-        publish(makePlan())
+        publishPlan()
     }
 
     func reload(acceptsRegressions: Bool) {
@@ -139,7 +148,38 @@ final class ListenerTLSController {
                 clients: settings.clientCertificates.flatMap { authorities.entries[$0.paths]?.value },
                 previous: previous[listener.name], tickets: tickets)
         }
+        publishPlan()
+    }
+
+    private func publishPlan() {
+        let targets: Set<String> = Set(listeners.compactMap(\.redirectCertifiedTo))
+        lost = [:]
+        for listener in listeners where targets.contains(listener.name) {
+            lost[listener.name] = lostCertificates(of: listener)
+        }
         publish(makePlan())
+    }
+
+    private func lostCertificates(of listener: Listener) -> LostCertificates {
+        var lost: LostCertificates = LostCertificates()
+        guard let tls = listener.tls, let settings = tlsSettings(of: listener) else { return lost }
+        let state: ListenerTLSState? = tlsStates[listener.name]
+        for files in settings.certificates where state?.pairsOnFallback.contains(files) != true {
+            guard state == nil || certificates.entries[files]?.value == nil else { continue }
+            let chain: [Certificate]? = try? PEMFile.certificates(files.certificate)
+            let isStrayKey: Bool =
+                chain?.first == nil && !tls.settings.certificates.contains(files)
+                && files.key == files.certificate && PEMFile.isHalfOfPair(files.certificate)
+            if !isStrayKey { lost.add(chain) }
+        }
+        for name in tls.storedCertificates.map(\.name) where state == nil || (try? stored.entries[name]?.get()) == nil {
+            lost.add(stored.chain(of: name))
+        }
+        if let directory = settings.certificateDirectory, directories.entries[directory]?.value == nil {
+            lost.add(names: nil)
+        }
+        lost.add(names: Array(unusableACMENames.intersection(acmeNames[listener.name] ?? [])))
+        return lost
     }
 
     private func makePlan() -> ListenerSettingsMap {
@@ -170,11 +210,15 @@ final class ListenerTLSController {
 
     private func redirectedHosts(of listener: Listener) -> CertifiedHosts? {
         guard let target = listener.redirectCertifiedTo else { return nil }
-        guard let gateway, let server = tlsStates[target]?.server, !delayedRedirects.contains(listener.name) else {
+        guard let gateway, let lost = lost[target], !delayedRedirects.contains(listener.name) else {
             return CertifiedHosts([])
         }
-        return CertifiedHosts(gateway.serverNames(of: listener, server).filter(server.hasCertificate))
+        guard let server = tlsStates[target]?.server else { return lost.hosts() }
+        return lost.hosts(adding: Array(gateway.serverNames(of: listener, server)).filter(server.hasCertificate))
     }
+
+    /// The hosts that are redirected to each listener although their certificates cannot be loaded.
+    var hostsOfLostCertificates: [String: CertifiedHosts] { lost.mapValues { $0.hosts() } }
 
     var servers: [String: TLSServerContext] { tlsStates.mapValues(\.server) }
 

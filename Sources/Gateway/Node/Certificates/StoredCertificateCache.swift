@@ -21,6 +21,9 @@ struct StoredCertificateCache {
         entries = Dictionary(uniqueKeysWithValues: names.map { ($0, entries[$0] ?? load($0)) })
     }
 
+    /// Returns a certificate and its intermediates, which need no encryption key.
+    func chain(of name: String) -> [Certificate]? { stored[name].flatMap { try? Certificate.readAll($0.chain) } }
+
     private func load(_ name: String) -> Result<ServerCertificate, TLSError> {
         guard let certificate = stored[name] else {
             return .failure(TLSError("there is none; add it with `gwnode certificates add \(name) FILE...`"))

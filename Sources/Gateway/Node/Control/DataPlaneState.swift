@@ -36,6 +36,8 @@ package final class DataPlaneState: Sendable {
         var revocationListUpdates: [String: Int] = [:]
         /// Keyed by the listener's name.
         var tlsServers: [String: TLSServerContext] = [:]
+        /// Keyed by the listener's name.
+        var hostsOfLostCertificates: [String: CertifiedHosts] = [:]
         var certificateCoverage: CertificateCoverage = CertificateCoverage()
         var interimCertificateExpiries: [String: Int] = [:]
         /// The listener settings that the workers currently use.

@@ -17,7 +17,10 @@ extension NodeAdminServices {
         usableBackends: (String) -> [String]
     ) -> Result<ExplanationDocument, RequestToExplainError> {
         let servers: [String: TLSServerContext] = tlsServers()
-        let explain = ExplanationDocument.explainer(tlsServers: servers) { dataPlane.withState { $0.consumers } }
+        let lostHosts: [String: CertifiedHosts] = dataPlane.withState { $0.hostsOfLostCertificates }
+        let explain = ExplanationDocument.explainer(tlsServers: servers, hostsOfLostCertificates: lostHosts) {
+            dataPlane.withState { $0.consumers }
+        }
         return explain(request, configuration, consumers, usableBackends)
     }
 

@@ -20,6 +20,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
     private let headers: BackendRequestHeaders
     private let consumers: APIConsumerDirectory
     private let tlsServers: [String: TLSServerContext]
+    private let hostsOfLostCertificates: [String: CertifiedHosts]
     /// The name of the listener to which the request's host is redirected.
     private var redirectTarget: String?
     private var variables: RequestVariables?
@@ -39,6 +40,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
     init(
         _ request: SyntheticRequest, from peer: IPAddress, in configuration: GatewayConfiguration,
         _ consumers: APIConsumerDirectory, tlsServers: [String: TLSServerContext],
+        hostsOfLostCertificates: [String: CertifiedHosts],
         usableBackends: (String) -> [String]
     ) {
         self.configuration = configuration
@@ -48,6 +50,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
             from: peer, request.listener(in: configuration)?.proxies ?? configuration.clients.proxies, tracing: tracing)
         self.consumers = consumers
         self.tlsServers = tlsServers
+        self.hostsOfLostCertificates = hostsOfLostCertificates
         buffer = .allocate(byteCount: Self.bufferSize, alignment: 16)
         defer { buffer.deallocate() }
         guard let listener = listener(for: request) else { return }
@@ -136,6 +139,10 @@ struct RequestRoutingExplainer: RequestStepRunner {
             if tlsServers[target]?.hasCertificate(for: String(decoding: request.host, as: UTF8.self)) == true {
                 redirectTarget = target
                 redirect = ": redirects this host to \(target), which has a certificate for it"
+            } else if hostsOfLostCertificates[target]?.contains(request.host) == true {
+                redirectTarget = target
+                redirect =
+                    ": redirects this host to \(target), because this node cannot load a certificate that may be for it"
             } else {
                 redirect = ": serves this host while \(target) has no certificate for it"
             }
@@ -487,6 +494,7 @@ extension ExplanationDocument {
     package init(
         of request: RequestToExplain, in configuration: GatewayConfiguration, consumers: APIConsumers = APIConsumers(),
         reusing directory: APIConsumerDirectory = .none, tlsServers: [String: TLSServerContext] = [:],
+        hostsOfLostCertificates: [String: CertifiedHosts] = [:],
         usableBackends: (String) -> [String]
     ) throws(RequestToExplainError) {
         if let connection = try Self.ofTCPConnection(request, in: configuration, usableBackends: usableBackends) {
@@ -497,7 +505,7 @@ extension ExplanationDocument {
         self =
             RequestRoutingExplainer(
                 sample, from: request.client, in: configuration, APIConsumerDirectory(consumers, reusing: directory),
-                tlsServers: tlsServers,
+                tlsServers: tlsServers, hostsOfLostCertificates: hostsOfLostCertificates,
                 usableBackends: usableBackends
             )
             .document
@@ -507,7 +515,8 @@ extension ExplanationDocument {
     ///
     /// - Parameter directory: Returns the consumers that are compiled already.
     package static func explainer(
-        tlsServers: [String: TLSServerContext] = [:], reusing directory: @escaping @Sendable () -> APIConsumerDirectory
+        tlsServers: [String: TLSServerContext] = [:], hostsOfLostCertificates: [String: CertifiedHosts] = [:],
+        reusing directory: @escaping @Sendable () -> APIConsumerDirectory
     )
         -> @Sendable (RequestToExplain, GatewayConfiguration, APIConsumers, (String) -> [String])
         -> Result<ExplanationDocument, RequestToExplainError>
@@ -516,6 +525,7 @@ extension ExplanationDocument {
             Result { () throws(RequestToExplainError) in
                 try ExplanationDocument(
                     of: request, in: configuration, consumers: consumers, reusing: directory(), tlsServers: tlsServers,
+                    hostsOfLostCertificates: hostsOfLostCertificates,
                     usableBackends: usableBackends)
             }
         }

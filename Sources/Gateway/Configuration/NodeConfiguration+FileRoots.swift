@@ -1,6 +1,5 @@
 import Model
 import Posix
-import TLS
 
 extension NodeConfiguration {
     /// Returns the roots that this node refuses, as far as their spelling shows it. Each is formatted as `path:
@@ -15,20 +14,6 @@ extension NodeConfiguration {
             return secrets.first { FileRootPolicy.overlap(root, $0) }.map { secret in
                 "routes: \(node.name) serves no files from \(root), because that would publish its \(secret); "
                     + "keep the two in separate directories"
-            }
-        }
-    }
-}
-
-extension GatewayConfiguration {
-    var publishedKeyWarnings: [String] {
-        let keys = Set(
-            listeners.flatMap { $0.tls?.settings.certificates.map(\.key) ?? [] }
-                + listeners.compactMap(\.tls?.settings.certificateDirectory)
-        ).sorted()
-        return fileRoots.keys.sorted().flatMap { root in
-            keys.filter { FileRootPolicy.path($0, relativeTo: root) != nil }.map { key in
-                "routes: the files in \(root) include the private key \(key); move the key out of that directory"
             }
         }
     }

@@ -19,8 +19,7 @@ extension NodeConfiguration {
     /// Returns warnings about settings of this node that do not suit a gateway configuration, formatted like
     /// `warnings`.
     package func warnings(about gateway: GatewayConfiguration) -> [String] {
-        backendWarnings(for: gateway) + bufferingWarnings(for: gateway) + gateway.publishedKeyWarnings
-            + dnsHookWarnings(for: gateway)
+        backendWarnings(for: gateway) + bufferingWarnings(for: gateway) + dnsHookWarnings(for: gateway)
             + pauseToleranceWarnings(for: gateway) + interfaceWarnings(for: gateway)
     }
 

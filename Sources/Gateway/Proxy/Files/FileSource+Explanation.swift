@@ -34,7 +34,9 @@ extension FileSource {
             )
         case .path(let name):
             let tried: [[UInt8]] = names(for: Array(name))
-            var candidates = tried.filter { !withholdsSource($0) }.map { describe($0) }
+            var candidates = tried.filter { !withholdsSource($0) && !settings.mayHavePrivateKey($0) }.map {
+                describe($0)
+            }
             let isPage =
                 settings.isFallbackError || FileRequestFields.wantsPage(head, of: source, request.fields, path: name)
             if !fallback.isEmpty, isPage { candidates.append("the fallback \(describe(Array(fallback)))") }
@@ -61,7 +63,7 @@ extension FileSource {
             if RouteFiles.isScript(name), let fastCGI {
                 return fastCGI.runsOnlyScript ? nil : run(String(decoding: name, as: UTF8.self), fastCGI)
             }
-            return isRetrieval && !withholdsSource(name) ? path(of: name) : nil
+            return isRetrieval && !withholdsSource(name) && !settings.mayHavePrivateKey(name) ? path(of: name) : nil
         }
         return (candidates + [last]).joined(separator: ", or else ")
     }

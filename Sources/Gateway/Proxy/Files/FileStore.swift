@@ -177,6 +177,7 @@ package final class FileStore: Sendable {
                 let file = try roots.open(name, in: root, source.settings)
                 let status = try Self.status(of: file)
                 guard status.isRegularFile else { return status.st_mode & S_IFMT == S_IFDIR ? .directory : .missing }
+                if source.settings.mayHavePrivateKey(name) { return .missing }
                 if source.hasUpstream, RouteFiles.isScript(name) { return .script }
                 let isLink: Bool = try Self.isLinkToSource(name, in: source)
                 if isLink || source.withholdsSource(name) {

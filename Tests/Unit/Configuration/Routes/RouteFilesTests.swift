@@ -91,19 +91,18 @@ import Testing
         if let secret { #expect(conflicts.first?.contains("would publish its \(secret);") == true) }
     }
 
-    @Test(arguments: [("/srv/site", 1), ("/srv/site/public", 0)])
-    func warnsOfAListenersKeyInARoot(root: String, count: Int) throws {
-        let nodeText = """
-            { cluster: 'c', node: { id: 1, name: 'a' }, dataDirectory: 'data',
-              peers: [{ id: 1, name: 'a', raft: '10.0.0.1:8101', admin: '10.0.0.1:8091' }] }
+    @Test(arguments: [
+        ("/srv/site", "a.key", true), ("/srv", "site/a.key", true), ("/srv/site", "a.crt", false),
+        ("/srv/site/public", "a.key", false), ("/srv/site", "tls/b.pem", true), ("/srv/site/tls", "b.key", true),
+        ("/srv/site/tls", "index.html", false), ("/srv/site", "tls/ca/root.pem", false), ("/srv/site", "ca.pem", false),
+    ])
+    func knowsTheKeysOfListenersInARoot(root: String, name: String, isKey: Bool) throws {
+        let text: String = """
+            { listeners: [{ name: 'a', port: 443, tls: { certificateDirectory: '/srv/site/tls/',
+                certificates: [{ certificate: '/srv/site/a.crt', key: '/srv/site/a.key' }] } }],
+              routes: [{ path: '/', files: '\(root)' }, { path: '/a', files: '\(root)', upstream: '127.0.0.1:80' }] }
             """
-        let text = """
-            { listeners: [{ name: 'a', port: 443,
-                tls: { certificates: [{ certificate: '/srv/site/a.crt', key: '/srv/site/a.key' }] } }],
-              routes: [{ path: '/', files: '\(root)' }] }
-            """
-        let gateway = try GatewayConfiguration.read(Array(text.utf8), file: "g")
-        let warnings = try NodeConfiguration.read(Array(nodeText.utf8), file: "n").warnings(about: gateway)
-        #expect(warnings.count == count && warnings.allSatisfy { $0.contains("private key /srv/site/a.key") })
+        let routes: [Route] = try GatewayConfiguration.read(Array(text.utf8), file: "g").routes
+        #expect(routes.map { $0.files?.mayHavePrivateKey(Array(name.utf8)) } == [isKey, isKey])
     }
 }

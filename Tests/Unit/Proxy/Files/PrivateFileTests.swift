@@ -31,4 +31,16 @@ import Testing
         #expect(try client.request("/backups/1/a.sql").status == status)
         #expect(try client.request("/a").status == 200)
     }
+
+    @Test func aPrivateKeyOfTheGatewayFileIsNeverSent() throws {
+        let site: FileSite = try FileSite(["client.crt": "", "client.key": ""])
+        let gateway: TestGateway = try site.gateway(
+            "{ path: '/', files: 'ROOT' }",
+            """
+            upstreams: [{ name: 'a', backends: [],
+              tls: { certificate: { certificate: '\(site.root)/client.crt', key: '\(site.root)/client.key' } } }]
+            """)
+        let client: TestSocket = try gateway.connect()
+        #expect(try ["/client.crt", "/client.key"].map { try client.request($0).status } == [200, 404])
+    }
 }

@@ -20,6 +20,10 @@ package struct RouteFiles: Hashable, Sendable {
     package var ignoresHtaccess: Bool = false
     /// Whether files that may hold the source of a PHP script are sent. Only a route without an upstream can set it.
     package var sendsPHPSources: Bool = false
+    /// The paths below `root` of the private keys that the gateway file names.
+    package var privateKeys: Set<[UInt8]> = []
+    /// The paths below `root` of the listeners' certificate directories. An empty one is the root itself.
+    package var certificateDirectories: Set<[UInt8]> = []
     /// Content types by lowercase extension, which take precedence over the built-in ones.
     package var types: [String: String]
     package var servesPrecompressed: Bool
@@ -57,6 +61,13 @@ package struct RouteFiles: Hashable, Sendable {
         let extensions = name.split(separator: ".").dropFirst()
         if let last = extensions.last, assetExtensions.contains(last) { return false }
         return extensions.contains { ["php", "phps", "phtml"].contains($0.prefix(while: \.isLetter)) }
+    }
+
+    /// Whether the gateway may read a private key from the file with this path below `root`.
+    package func mayHavePrivateKey(_ path: [UInt8]) -> Bool {
+        if privateKeys.contains(path) { return true }
+        return certificateDirectories.contains(Array(path[..<(path.lastIndex(of: .slash) ?? 0)]))
+            && [".pem", ".crt", ".key"].contains { path.suffix(4).elementsEqual($0.utf8) }
     }
 
     /// No editor or backup gives these to a copy of a script, unlike `txt` or `gz`.

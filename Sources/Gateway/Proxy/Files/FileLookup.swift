@@ -36,6 +36,8 @@ final class FileLookup: @unchecked Sendable {
     let path: UnsafeRawBufferPointer
     /// The path of the file that `path` names, which differs for the index of a directory.
     let name: UnsafeRawBufferPointer
+    /// The path of the file of which this one is a precompressed form, or empty if there is none.
+    let originalName: UnsafeRawBufferPointer
     /// A time at or before which the file system was read.
     let time: Instant
     /// The counts from before the file system was read.
@@ -55,13 +57,14 @@ final class FileLookup: @unchecked Sendable {
     init(
         _ source: FileSource, root: [UInt8], path: [UInt8], at time: Instant,
         after activity: ApplicationActivity.Counts,
-        _ outcome: Outcome, name: [UInt8] = [], files: [LoadedFile] = []
+        _ outcome: Outcome, name: [UInt8] = [], originalName: [UInt8] = [], files: [LoadedFile] = []
     ) {
         let arena = arena
         sourceID = source.id
         self.root = source.hasUpstream ? UnsafeRawBufferPointer(arena.copy(root)) : .empty
         self.path = UnsafeRawBufferPointer(arena.copy(path))
         self.name = UnsafeRawBufferPointer(arena.copy(name))
+        self.originalName = UnsafeRawBufferPointer(arena.copy(originalName))
         self.time = time
         self.activity = activity
         self.outcome = outcome

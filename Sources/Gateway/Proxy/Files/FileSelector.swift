@@ -71,6 +71,9 @@ struct FileSelector {
             {
                 return context.pointee.isError ? refuse(.notFound) : redirect(to: ownPath, suffix: "", status: 302)
             }
+            if !lookup.originalName.isEmpty, !source.isExact, protectedPath(lookup.originalName) != nil {
+                return refuse(.notFound)
+            }
             return selectResponse(from: lookup, fields) ?? .lookUp(name)
         case .script where canRun(lookup.name):
             let pathInfo = UnsafeRawBufferPointer(rebasing: path[source.scriptEnd(in: path, after: segments)...])

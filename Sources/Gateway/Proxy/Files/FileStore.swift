@@ -139,7 +139,8 @@ package final class FileStore: Sendable {
                 guard let found = outcome == .directory && source.hasUpstream ? index(of: name, in: root, source) : name
                 else { continue }
                 let lookup = FileLookup(
-                    source, root: realPath, path: path, at: time, after: counts, outcome, name: found, files: files)
+                    source, root: realPath, path: path, at: time, after: counts, outcome, name: found,
+                    originalName: original(of: found, in: root, source), files: files)
                 reply = Reply(lookup: lookup, openFiles: files.map(\.openFile))
                 // about.html wins over the directory about, because site generators make both.
                 if outcome != .directory { break }
@@ -166,6 +167,16 @@ package final class FileStore: Sendable {
             return name
         }
         return nil
+    }
+
+    /// Returns the name of the file of which `name` is a precompressed form, or an empty one.
+    private func original(of name: [UInt8], in root: borrowing Directory, _ source: FileSource) -> [UInt8] {
+        guard source.settings.servesPrecompressed, let dot = name.lastIndex(of: .period),
+            Self.suffixes.contains(where: { name[dot...].elementsEqual($0.value.utf8) })
+        else { return [] }
+        let original: [UInt8] = Array(name[..<dot])
+        let status: stat? = try? Self.status(of: roots.open(original, in: root, source.settings))
+        return status?.isRegularFile == true ? original : []
     }
 
     private func loadVariants(

@@ -43,4 +43,18 @@ import Testing
         let client: TestSocket = try gateway.connect()
         #expect(try ["/client.crt", "/client.key"].map { try client.request($0).status } == [200, 404])
     }
+
+    @Test func theRulesOfAFileHoldForItsPrecompressedForms() throws {
+        let site: FileSite = try FileSite([
+            "pay.csv": "", "pay.csv.gz": "", "pay.csv.br": "", "a.js": "", "a.js.gz": "", "alone.tar.gz": "",
+        ])
+        let gateway: TestGateway = try site.gateway(
+            """
+            { path: '/', files: 'ROOT' },
+            { path: ['/pay.csv', '/alone.tar'], files: { root: 'ROOT', keepPath: true }, auth: ['key'] }
+            """)
+        let client: TestSocket = try gateway.connect()
+        let paths: [String] = ["/pay.csv", "/pay.csv.gz", "/pay.csv.br", "/a.js.gz", "/alone.tar.gz"]
+        #expect(try paths.map { try client.request($0).status } == [401, 404, 404, 200, 200])
+    }
 }

@@ -11,6 +11,8 @@ final class FileSource: @unchecked Sendable {
     let isExact: Bool
     /// Whether an upstream gets the requests without a file.
     let hasUpstream: Bool
+    /// Whether the route admits only known clients, and so takes the place of the passwords and addresses in `.htaccess`.
+    let checksClients: Bool
     /// Whether the route's own path is part of the names by which scripts know themselves.
     let showsPrefix: Bool
     private let indexes: [String]
@@ -19,7 +21,11 @@ final class FileSource: @unchecked Sendable {
     init(_ settings: RouteFiles, of route: Route) {
         self.settings = settings
         hasUpstream = route.filesFirst != nil
-        id = UInt64(truncatingIfNeeded: settings.hashValue) ^ (hasUpstream ? 1 : 0)
+        checksClients =
+            !route.behavior.auth.isEmpty || !route.match.clients.isEmpty
+            || route.behavior.accessLists.contains { !$0.allow.isEmpty || !$0.clientSubjects.isEmpty }
+        let traits: UInt64 = (hasUpstream ? 1 : 0) | (checksClients ? 2 : 0)
+        id = UInt64(truncatingIfNeeded: settings.hashValue) ^ traits
         fallback = arena.copy(settings.fallback ?? "")
         isExact = route.pathType == .exact && !settings.keepsPath
         showsPrefix = route.showsPathToScripts

@@ -222,12 +222,9 @@ package final class FileStore: Sendable {
         for slash in name.indices.reversed() where name[slash] == .slash {
             let path = Array(name[...slash]) + HtaccessRule.fileName.utf8
             guard let rule = try readHtaccess(path, in: root, source) else { continue }
-            if rule == .deniesEveryone {
-                report(
-                    "\(quoted(source.path(of: path))) denies everyone; set ignoreHtaccess to serve it",
-                    source.path(of: name))
-            }
-            return rule == .deniesEveryone
+            guard let refusal = rule.refusal(checksClients: source.checksClients) else { return false }
+            report("\(quoted(source.path(of: path))) \(refusal)", source.path(of: name))
+            return true
         }
         return false
     }
@@ -238,15 +235,17 @@ package final class FileStore: Sendable {
         do throws(SystemError) {
             let file = try roots.open(path, in: root, source.settings)
             let status = try Self.status(of: file)
-            guard status.isRegularFile, status.st_size <= HtaccessRule.maxBytes else { return nil }
+            guard status.isRegularFile else { return nil }
+            guard status.st_size <= HtaccessRule.maxBytes else { return .unreadable }
             var bytes = [UInt8](repeating: 0, count: status.st_size)
             let descriptor = file.raw
             let count = retryingOnInterrupt { pread(descriptor, &bytes, status.st_size, 0) }
             guard count >= 0 else { throw SystemError("read") }
             return HtaccessRule(Array(bytes[..<count]))
         } catch {
-            guard Self.missingCodes.contains(error.code) || Self.refusalCodes.contains(error.code) else { throw error }
-            return nil
+            if Self.missingCodes.contains(error.code) { return nil }
+            guard Self.refusalCodes.contains(error.code) else { throw error }
+            return .unreadable
         }
     }
 

@@ -57,4 +57,30 @@ import Testing
         let paths: [String] = ["/pay.csv", "/pay.csv.gz", "/pay.csv.br", "/a.js.gz", "/alone.tar.gz"]
         #expect(try paths.map { try client.request($0).status } == [401, 404, 404, 200, 200])
     }
+
+    @Test(arguments: [
+        ("AuthType Basic\nRequire valid-user", 403, 200), ("Require ip 192.0.2.0/24", 403, 200),
+        ("Deny from all\nAllow from 192.0.2.1", 403, 200), ("Require all denied", 403, 403),
+        ("Deny from all\nRequire user ann\nSatisfy any", 403, 200), ("Require valid-user\nSatisfy any", 200, 200),
+        ("<LimitExcept GET>\nRequire valid-user\n</LimitExcept>", 200, 200), ("Allow from 192.0.2.1", 200, 200),
+        ("Require all granted\nRequire not ip 192.0.2.1", 200, 200), ("Deny from all\nAllow from env=local", 200, 200),
+    ])
+    func aDirectoryForKnownClientsNeedsARouteThatChecksThem(rules: String, open: Int, checking: Int) throws {
+        let site: FileSite = try FileSite(["staff/.htaccess": rules, "staff/a": ""])
+        site.limits.lifetime = .seconds(600)
+        let gateway: TestGateway = try site.gateway(
+            "{ path: '/', files: 'ROOT' }, { path: '/office', files: 'ROOT', allow: ['127.0.0.0/8'] }")
+        let client: TestSocket = try gateway.connect()
+        #expect(try ["/office/staff/a", "/staff/a"].map { try client.request($0).status } == [checking, open])
+    }
+
+    @Test func anHtaccessThatCannotBeReadDenies() throws {
+        let site: FileSite = try FileSite([
+            "large/.htaccess": String(repeating: "#\n", count: 200_000), "large/a": "", "linked/a": "", "../rules": "",
+        ])
+        try site.link("linked/.htaccess", to: "../../rules")
+        let gateway: TestGateway = try site.gateway()
+        let client: TestSocket = try gateway.connect()
+        #expect(try ["/large/a", "/linked/a"].map { try client.request($0).status } == [403, 403])
+    }
 }

@@ -83,11 +83,16 @@ extension Schema where Value == GatewayConfiguration {
             var isValid = true
             for (index, (route, source)) in zip(gateway.routes, node["routes"]?.listElements ?? []).enumerated() {
                 let (error, warnings) = (scripts.error(in: route), scripts.warnings(about: route))
-                if error == nil, warnings.isEmpty { continue }
+                let bypass: ScriptRoutes.Finding? = scripts.bypass(
+                    by: route, statesKeepPath: source["files"]?["keepPath"] != nil)
+                if error == nil, bypass == nil, warnings.isEmpty { continue }
                 isValid = isValid && error == nil
                 reader.inside(key: "routes") { reader in
                     reader.inside(index: index) { reader in
                         if let error { reader.report(at: source.offset, error.message, error.hint) }
+                        if let bypass {
+                            return reader.report(since: .sixth, at: source.offset, bypass.message, bypass.hint)
+                        }
                         for warning in warnings { reader.warn(at: source.offset, warning.message, warning.hint) }
                     }
                 }
@@ -97,26 +102,31 @@ extension Schema where Value == GatewayConfiguration {
     }
 }
 
-/// Finds the routes that would not run the script or send the file that they seem to name.
+/// Finds the routes that would not run, send or protect the script or file that they seem to name.
 private struct ScriptRoutes {
     typealias Finding = (message: String, hint: String)
 
     private let fastCGI: [String: FastCGISettings]
     private let siteRoots: Set<String>
-    /// The hosts of the routes with files and without access rules, by the URL path of their front controller.
-    private var openFrontControllers: [String: Set<HostPattern>] = [:]
+    /// The access rules of the routes whose files have the paths of their requests, by root.
+    private var siteRules: [String: Set<AccessRules>] = [:]
+    /// The routes that run a script for all paths without a file, by the URL path of that script.
+    private var frontControllers: [String: [Route]] = [:]
 
     init(_ gateway: GatewayConfiguration) {
         let upstreams = gateway.upstreams.filter { $0.version == .fastcgi }
         fastCGI = Dictionary(upstreams.map { ($0.name, $0.fastCGI) }) { first, _ in first }
         siteRoots = Set(gateway.routes.lazy.filter { $0.paths.contains("/") }.compactMap(\.filesFirst?.root))
-        for route in gateway.routes where !fastCGI.isEmpty && !route.restrictsClients {
+        for route in gateway.routes {
+            guard let files = route.files, files.keepsPath || route.paths.contains("/") else { continue }
+            siteRules[files.root, default: []].insert(AccessRules(of: route))
+        }
+        for route in gateway.routes where !fastCGI.isEmpty && route.match.clients.isEmpty {
             guard let files = route.filesFirst, let settings = route.upstreams.first.flatMap({ fastCGI[$0] }) else {
                 continue
             }
             for path in route.paths where path == "/" || !files.keepsPath {
-                openFrontControllers["\(path == "/" ? "" : path)/\(settings.script)", default: []].formUnion(
-                    route.hosts)
+                frontControllers["\(path == "/" ? "" : path)/\(settings.script)", default: []].append(route)
             }
         }
     }
@@ -162,9 +172,41 @@ private struct ScriptRoutes {
         }
     }
 
+    /// Finds access rules that clients can avoid because of this route.
+    ///
+    /// - Parameter statesKeepPath: Whether the file has the key, and so chooses a second path for the site on purpose.
+    func bypass(by route: Route, statesKeepPath: Bool) -> Finding? {
+        let rules: AccessRules = AccessRules(of: route)
+        if !statesKeepPath, route.pathType == .prefix, repeatsSite(route), let root = route.filesFirst?.root,
+            siteRules[root]?.contains(where: { $0.exceed(rules) }) == true
+        {
+            return (
+                "route \(route.label) serves all of \(root) below its own path, without the access rules of that site",
+                "write files: { root: \(quoted(root)), keepPath: true }"
+            )
+        }
+        guard route.upstreams.contains(where: { fastCGI[$0] != nil }) else { return nil }
+        let laxer: Route? = route.paths.lazy.flatMap { frontControllers[$0] ?? [] }.first { site in
+            site.sharesClients(with: route) && rules.exceed(AccessRules(of: site))
+        }
+        return laxer.map { site in
+            (
+                "the access rules of route \(route.label) do not protect the script, which route \(site.label) runs "
+                    + "for all other paths",
+                "move them to that route, or refuse the script's name with respond: { status: 404 }"
+            )
+        }
+    }
+
+    /// Whether the route has the root of a whole site, but looks up only what follows its own path.
+    private func repeatsSite(_ route: Route) -> Bool {
+        guard let files = route.filesFirst else { return false }
+        return !files.keepsPath && !route.paths.contains("/") && siteRoots.contains(files.root)
+    }
+
     func warnings(about route: Route) -> [Finding] {
         var findings: [Finding] = []
-        if let files = route.filesFirst, !files.keepsPath, !route.paths.contains("/"), siteRoots.contains(files.root) {
+        if repeatsSite(route) {
             findings.append(
                 (
                     "the route has the files of the whole site, but looks up only what follows its own path",
@@ -182,19 +224,25 @@ private struct ScriptRoutes {
                     "give the route an upstream with script: \(quoted(String(path)))"
                 ))
         }
-        if route.paths.contains(where: { openFrontControllers[$0]?.isDisjoint(with: route.hosts) == false }),
-            route.restrictsClients
-        {
-            findings.append(
-                (
-                    "these access rules do not protect the script, which an open route runs for all other paths",
-                    "put them on that route"
-                ))
-        }
         return findings
     }
 }
 
+private struct AccessRules: Hashable {
+    private let hasAuth: Bool
+    private let lists: AccessLists
+
+    init(of route: Route) { (hasAuth, lists) = (!route.behavior.auth.isEmpty, AccessLists(of: route.behavior)) }
+
+    /// Whether these certainly add to the rules of `other`, and are not an alternative to them.
+    func exceed(_ other: AccessRules) -> Bool {
+        self != other && (hasAuth || !other.hasAuth) && (other.lists.isEmpty || lists == other.lists)
+    }
+}
+
 extension Route {
-    fileprivate var restrictsClients: Bool { !behavior.auth.isEmpty || !AccessLists(of: behavior).isEmpty }
+    fileprivate func sharesClients(with other: Route) -> Bool {
+        hosts.contains(where: other.hosts.contains)
+            && (listeners.isEmpty || other.listeners.isEmpty || listeners.contains(where: other.listeners.contains))
+    }
 }

@@ -61,14 +61,43 @@ import Testing
         #expect(route.routes[0].behavior.cache != nil && route.routes[0].files?.root == "/srv")
     }
 
-    @Test(arguments: [("/pma/index.php", true), ("/pma/setup/index.php", false)])
-    func warnsOfRulesForOnlyTheNameOfAFrontController(path: String, warns: Bool) throws {
-        let text = """
-            { listeners: [{ name: "web", port: 80 }], upstreams: [{ name: "php", protocol: "fastcgi", backends: [] }],
-              routes: [{ path: "/pma", files: "/srv/pma", upstream: "php" },
-                { path: "\(path)", files: { root: "/srv", keepPath: true }, upstream: "php", auth: ["basic"] }] }
+    /// Returns the errors of a new file with these routes, which must open if it is already stored.
+    private static func newErrors(_ routes: String) throws -> [String] {
+        let text: String = """
+            { listeners: [{ name: 'a', port: 80 }, { name: 'b', port: 81 }], routes: [\(routes)],
+              upstreams: [{ name: 'php', protocol: 'fastcgi', backends: [] }] }
             """
-        let warnings = try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new).warnings
-        #expect(warnings.contains { $0.message.contains("do not protect the script") } == warns)
+        _ = try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .stored)
+        do throws(ConfigurationProblems) {
+            _ = try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
+            return []
+        } catch {
+            return error.problems.map(\.message)
+        }
+    }
+
+    @Test(arguments: [
+        ("/pma/index.php", "", true), ("/pma/setup/index.php", "", false),
+        ("/pma/index.php", "listeners: ['b']", false),
+        ("/pma/index.php", "auth: ['basic']", false), ("/pma/index.php", "allow: ['10.0.0.0/8']", false),
+    ])
+    func refusesRulesForOnlyTheNameOfAFrontController(path: String, site: String, isRefused: Bool) throws {
+        let errors: [String] = try Self.newErrors(
+            """
+            { path: '/pma', files: '/srv/pma', upstream: 'php', \(site) },
+            { path: '\(path)', listeners: ['a'], files: { root: '/srv', keepPath: true }, upstream: 'php', auth: ['basic'] }
+            """)
+        #expect(errors.map { $0.contains("do not protect the script") } == (isRefused ? [true] : []), "\(errors)")
+    }
+
+    @Test(arguments: [
+        ("files: '/srv'", true), ("files: { root: '/srv', keepPath: true }", false), ("files: '/srv/hook'", false),
+        ("files: { root: '/srv', keepPath: false }", false), ("files: '/srv', auth: ['basic']", false),
+    ])
+    func refusesASecondPathAroundTheRulesOfASite(keys: String, isRefused: Bool) throws {
+        let errors: [String] = try Self.newErrors(
+            "{ path: '/', files: '/srv', upstream: 'php', auth: ['basic'] }, { path: '/hook', upstream: 'php', \(keys) }"
+        )
+        #expect(errors.map { $0.contains("serves all of /srv") } == (isRefused ? [true] : []), "\(errors)")
     }
 }

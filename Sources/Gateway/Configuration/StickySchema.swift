@@ -19,7 +19,8 @@ extension Schema where Value == StickySessionSettings? {
             return settings
         }
     ).rule(
-        at: "sameSite", { $0.sameSite != .none || $0.isSecure }, message: "browsers refuse \"none\" without secure",
+        at: "sameSite", { $0.sameSite != .unrestricted || $0.isSecure },
+        message: "browsers refuse \"none\" without secure",
         hint: "add secure: true"
     ).map { $0 }.orShorthand(.boolean) { $0 ? StickySessionSettings() : nil }.map(write: { _ in "false" }) { $0 }
 
@@ -49,13 +50,14 @@ extension Schema where Value == StickySessionSettings? {
     private static var secure: SchemaField<Bool> {
         .optional(
             "secure", .boolean, default: false, parts: .allowed,
-            "Set the Secure attribute: browsers send the cookie only over HTTPS.")
+            "Always set the Secure attribute, with which browsers send the cookie only over HTTPS.")
     }
 
-    private static var sameSite: SchemaField<StickySessionSettings.SameSite> {
+    private static var sameSite: SchemaField<StickySessionSettings.SameSite?> {
         .optional(
-            "sameSite", .choice, default: StickySessionSettings.SameSite.lax, parts: .allowed,
-            "SameSite attribute of the cookie. \"none\" needs secure.")
+            "sameSite", Schema<StickySessionSettings.SameSite>.choice, parts: .allowed,
+            "SameSite attribute of the cookie. \"none\" needs secure. "
+                + "Default: None with Secure for clients that use HTTPS, and Lax for the others.")
     }
 
     private static var maximumAge: SchemaField<Nanoseconds?> {

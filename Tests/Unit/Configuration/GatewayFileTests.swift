@@ -111,7 +111,7 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
                         requests: 100, requestsPerBackend: 50, queue: 20, queueTimeout: .seconds(3)),
                     slowStart: .seconds(30),
                     sticky: StickySessionSettings(
-                        cookie: "where", secret: "sixteen bytes at least", isSecure: true, sameSite: .none,
+                        cookie: "where", secret: "sixteen bytes at least", isSecure: true, sameSite: .unrestricted,
                         maximumAge: .seconds(3600)))
             ],
             clients: ClientPolicy(

@@ -14,7 +14,7 @@ import Testing
 
     private func cookie(_ response: TestSocket.Message) throws -> String {
         let field = try #require(response["set-cookie"])
-        #expect(field.hasSuffix("; Path=/; HttpOnly; SameSite=Lax"))
+        #expect(field.hasSuffix("; Path=/; HttpOnly; SameSite=\(TestPKI.ifTLSForced == nil ? "Lax" : "None; Secure")"))
         return String(field.prefix { $0 != ";" })
     }
 
@@ -116,5 +116,26 @@ import Testing
         let gateway = try TestGateway(configuration([backend]))
         let response = try gateway.connect().get(fields: "Cookie: where=0123456789abcdef\r\n")
         #expect(try cookie(response) != "where=0123456789abcdef")
+    }
+
+    @Test(arguments: [
+        (true, false, false, "None; Secure"), (false, true, true, "None; Secure"), (false, true, false, "Lax"),
+        (false, false, true, "Lax"),
+    ])
+    func cookiesFollowTheClientsScheme(hasTLS: Bool, isTrusted: Bool, saysHTTPS: Bool, sameSite: String) throws {
+        let backend = try TestBackend(named: "one")
+        let configuration: GatewayConfiguration = try RouteFile.read(
+            "{ path: '/', upstream: 'a' }, { path: '/split', splitCookie: 'side', "
+                + "split: [{ upstream: 'b', weight: 1 }, { upstream: 'c', weight: 1 }] }",
+            """
+            clients: { trustedProxies: [\(isTrusted ? "'127.0.0.1'" : "")] },
+            upstreams: [{ name: 'a', sticky: { secret: 'a secret of sixteen' }, backends: ['\(backend.address)'] },
+              { name: 'b', backends: ['\(backend.address)'] }, { name: 'c', backends: ['\(backend.address)'] }]
+            """)
+        let gateway = try TestGateway(configuration, pki: hasTLS ? TestPKI() : nil)
+        for path in ["/", "/split"] {
+            let response = try gateway.connect().get(path, fields: saysHTTPS ? "X-Forwarded-Proto: https\r\n" : "")
+            #expect(response["Set-Cookie"]?.hasSuffix("; HttpOnly; SameSite=\(sameSite)") == true, "\(path)")
+        }
     }
 }

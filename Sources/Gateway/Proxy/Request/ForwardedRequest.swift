@@ -24,6 +24,7 @@ struct ForwardedRequest {
         (self.request, self.context) = (request, context)
     }
 
+    @inline(__always)
     func isHTTPS(_ parsed: ParsedRequest, _ fields: borrowing HeaderFieldTable) -> Bool {
         context.isHTTPS(parsed, fields)
     }
@@ -50,7 +51,7 @@ struct ForwardedRequest {
         let (plan, buffer) = (request.pointee.plan, scratch.head)
         return RequestVariables.write(
             parsed.head, of: parsed.bytes, fields, parsed.trace, for: plan, client: context.client,
-            isSecure: isHTTPS(parsed, fields),
+            isSecure: request.pointee.isHTTPS,
             headers: plan?.pointee.captures == nil ? nil : uneditedHeaders(parsed, scratch),
             copiesAll: request.pointee.upstreamNeedsVariables, into: buffer
         ).map { UnsafeRawBufferPointer(rebasing: buffer[..<$0]) }

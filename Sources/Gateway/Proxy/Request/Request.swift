@@ -88,6 +88,8 @@ struct Request {
 
     /// The client's IP address: that of the socket's peer or, behind a trusted proxy, the forwarded address.
     var clientAddress: IPAddress
+    /// Whether the client used HTTPS, either to the gateway or to a trusted proxy in front of it.
+    var isHTTPS: Bool = false
     /// Whether this request counts against the connection limit of `clientAddress`.
     var isAddressCounted = false
     /// Whether the request is a gRPC call, in which either side may send at any time.
@@ -260,7 +262,7 @@ extension Request {
         guard backend != attempts.stickyBackend, backend >= 0, let sticky = upstream?.pointee.sticky else {
             return .empty
         }
-        return sticky.setCookieLine(backend)
+        return sticky.setCookieLine(backend, isHTTPS: isHTTPS)
     }
 
     /// Frees what the request holds when its worker stops.

@@ -7,6 +7,7 @@ struct StickySessionTable {
     private let cookieNames: UnsafeBufferPointer<UnsafeBufferPointer<UInt8>>
     /// The cookie value of each backend, in the upstream's order.
     private let tokens: UnsafeBufferPointer<StickyToken>
+    /// Two lines for each backend: the first for HTTP, and the second for HTTPS.
     private let setCookieLines: UnsafeBufferPointer<UnsafeBufferPointer<UInt8>>
 
     /// Returns nil until the cluster has agreed on a secret for sticky cookies.
@@ -15,7 +16,8 @@ struct StickySessionTable {
         cookieNames = allocateCopy(sessions.acceptedCookies(upstream: upstream).map { allocateCopy(Array($0.utf8)) })
         let tokens = backends.map { sessions.token(upstream: upstream, backend: $0.address.configured) }
         self.tokens = allocateCopy(tokens)
-        setCookieLines = allocateCopy(tokens.map { allocateCopy(Array(sessions.fieldLine($0).utf8)) })
+        let lines: [String] = tokens.flatMap { token in [false, true].map { sessions.fieldLine(token, isHTTPS: $0) } }
+        setCookieLines = allocateCopy(lines.map { allocateCopy(Array($0.utf8)) })
     }
 
     func deallocate() {
@@ -48,7 +50,7 @@ struct StickySessionTable {
 
     /// Returns the `Set-Cookie` field line that binds a client to the backend.
     @inline(__always)
-    func setCookieLine(_ backend: Int32) -> UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(setCookieLines[Int(backend)])
+    func setCookieLine(_ backend: Int32, isHTTPS: Bool) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(setCookieLines[2 * Int(backend) + (isHTTPS ? 1 : 0)])
     }
 }

@@ -35,13 +35,16 @@ import Testing
     @Test func setCookieHasConfiguredAttributes() {
         let token = StickyToken(number: 0xbeef)
         #expect(
-            sticky.fieldLine(token)
+            sticky.fieldLine(token, isHTTPS: false)
                 == "Set-Cookie: where=000000000000beef; Path=/; HttpOnly; SameSite=Lax\r\n")
         let strict = StickySessionSettings(
             cookie: "c", secret: "a secret of sixteen", isSecure: true, sameSite: .strict, maximumAge: .seconds(60))
         #expect(
-            strict.fieldLine(token)
+            strict.fieldLine(token, isHTTPS: false)
                 == "Set-Cookie: c=000000000000beef; Path=/; HttpOnly; SameSite=Strict; Secure; Max-Age=60\r\n")
+        let (secure, lax) = (StickySessionSettings(isSecure: true), StickySessionSettings(sameSite: .lax))
+        #expect(secure.fieldLine(token, isHTTPS: false).hasSuffix("; HttpOnly; SameSite=None; Secure\r\n"))
+        #expect(lax.fieldLine(token, isHTTPS: true).hasSuffix("; HttpOnly; SameSite=Lax\r\n"))
     }
 
     @Test(arguments: [

@@ -7,7 +7,8 @@ import Posix
 /// failover, and no session table is needed.
 package struct StickySessionSettings: Equatable, Sendable {
     package enum SameSite: String, Hashable, Sendable, CaseIterable {
-        case lax, strict, none
+        case lax, strict
+        case unrestricted = "none"
     }
 
     package var cookie: String
@@ -18,13 +19,14 @@ package struct StickySessionSettings: Equatable, Sendable {
     package var secretReference: SecretText?
     /// Whether the cookie has the Secure attribute, so that browsers send it only over TLS.
     package var isSecure: Bool
-    package var sameSite: SameSite
+    /// If nil, the attribute depends on the client's scheme; see `defaultAttributes`.
+    package var sameSite: SameSite?
     /// The cookie's Max-Age, or nil for a session cookie.
     package var maximumAge: Nanoseconds?
 
     package init(
         cookie: String = StickySessionSettings.standardCookie, secret: String? = nil, isSecure: Bool = false,
-        sameSite: SameSite = .lax,
+        sameSite: SameSite? = nil,
         maximumAge: Nanoseconds? = nil
     ) {
         self.cookie = cookie
@@ -59,11 +61,21 @@ package struct StickySessionSettings: Equatable, Sendable {
     }
 
     /// Returns the Set-Cookie field line for `token`. The cookie is HttpOnly, so scripts on the page cannot read it.
-    package func fieldLine(_ token: StickyToken) -> String {
-        var line = "Set-Cookie: \(cookie)=\(token); Path=/; HttpOnly; SameSite=\(sameSite.rawValue.capitalizedFirst)"
-        if isSecure { line += "; Secure" }
+    package func fieldLine(_ token: StickyToken, isHTTPS: Bool) -> String {
+        var line: String = "Set-Cookie: \(cookie)=\(token); Path=/; HttpOnly"
+        if let sameSite {
+            line += "; SameSite=\(sameSite.rawValue.capitalizedFirst)\(isSecure ? "; Secure" : "")"
+        } else {
+            line += Self.defaultAttributes(isHTTPS: isHTTPS || isSecure).description
+        }
         if let maximumAge { line += "; Max-Age=\(maximumAge.count / 1_000_000_000)" }
         return line + "\r\n"
+    }
+
+    /// Returns the attributes of a cookie that only selects a backend or an upstream. Browsers leave a `Lax` cookie out of
+    /// a POST from a sign-in or payment page, whose response would then replace it. They accept `None` only with `Secure`.
+    package static func defaultAttributes(isHTTPS: Bool) -> StaticString {
+        isHTTPS ? "; SameSite=None; Secure" : "; SameSite=Lax"
     }
 }
 

@@ -58,8 +58,9 @@ struct WeightedSplit {
         output.write(cookie)
         output.write("=")
         output.write(hexadecimal: id)
-        output.write("; Path=/; Max-Age=2592000; HttpOnly; SameSite=Lax")
-        output.write(isSecure ? "; Secure\r\n" : "\r\n")
+        output.write("; Path=/; Max-Age=2592000; HttpOnly")
+        output.write(StickySessionSettings.defaultAttributes(isHTTPS: isSecure))
+        output.write("\r\n")
     }
 
     func target(for clientID: UInt64) -> Int32 {

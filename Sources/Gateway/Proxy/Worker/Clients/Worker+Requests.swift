@@ -108,6 +108,7 @@ extension Worker where E: ~Copyable {
                 isExcluded: request.pointee.skipsAccessLog, &traceRandom)
         }
         let parsed = ParsedRequest(head: head, bytes: bytes, trustedField: trustedField, trace: trace)
+        request.pointee.isHTTPS = forwarded(parsed, request).isHTTPS(parsed, fields)
         recorder.startHistory(of: request, parsed, tables.current, scratch: scratch.lines, &buffers)
         // `plan` is nil for a plain route that only names an upstream, so that such requests skip all route policies.
         let plan = request.pointee.plan.flatMap { $0.pointee.features.isEmpty ? nil : $0 }

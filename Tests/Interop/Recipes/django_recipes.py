@@ -129,7 +129,7 @@ def under_a_sub_path(site, browser):
     site.start_backend(["python", "-m", "http.server", "-b", "127.0.0.1", "-d", str(manual), str(site.backend_port)])
     for url in site.start_gateway():
         paths = log_in(browser, f"{url}/shop")
-        expect("the cookies are limited to the prefix", paths, {"csrftoken": "/shop", "sessionid": "/shop"})
+        expect("the session is limited to the prefix", paths, {"csrftoken": "/", "sessionid": "/shop"})
         browser.open(f"{url}/manual?from=test")
         expect("the first page gets its final slash", browser.run("return location.href"), f"{url}/manual/?from=test")
         browser.click("a")

@@ -64,11 +64,11 @@ import Testing
                   errors: { '401': { body: 'Sorry.', backends: true } } }
                 """, status: 401,
             responding:
-                "WWW-Authenticate: Basic\r\nSet-Cookie: a=1; Path=/\r\nServer: x\r\nETag: \"1\"\r\nX-Frame-Options: DENY\r\n"
+                "WWW-Authenticate: Basic\r\nSet-Cookie: a=1; HttpOnly; Path=/\r\nServer: x\r\nETag: \"1\"\r\nX-Frame-Options: DENY\r\n"
                 + "Content-Type: image/png\r\nAccess-Control-Allow-Origin: *\r\nContent-Length: 1\r\n\r\nx")
         let response = try harness.request("/app")
         #expect(response.text == "Sorry." && response.all("Content-Type") == ["text/plain; charset=utf-8"])
-        #expect(response["WWW-Authenticate"] == "Basic" && response["Set-Cookie"] == "a=1; Path=/app")
+        #expect(response["WWW-Authenticate"] == "Basic" && response["Set-Cookie"] == "a=1; HttpOnly; Path=/app")
         #expect(response["Access-Control-Allow-Origin"] == "*" && response.all("X-Frame-Options").count == 1)
         #expect(response["Server"] == nil && response["ETag"] == nil)
     }

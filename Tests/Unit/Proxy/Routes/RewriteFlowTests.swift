@@ -178,7 +178,11 @@ import Testing
         ("'/'", "Location: https://shop.test:443/login", "https://shop.test:443/app/login"),
         ("'/'", "Refresh: 0; URL = '/x'", "0; URL = '/app/x'"), ("'/'", "Refresh: 0;/x?a=/b", "0;/app/x?a=/b"),
         ("'/v2'", "Refresh: 0; url=\"/v2\"", "0; url=\"/app\""), ("'/'", "Refresh: 5", "5"),
-        ("'/'", "Set-Cookie: a=1; Path = / ; Secure", "a=1; Path=/app; Secure"),
+        ("'/'", "Set-Cookie: a=1; Path = / ; httponly", "a=1; Path=/app; httponly"),
+        ("'/'", "Set-Cookie: XSRF-TOKEN=1; Path=/; Secure; Max-Age=60", "XSRF-TOKEN=1; Path=/; Secure; Max-Age=60"),
+        ("{ replacePrefix: '/', cookies: { httpOnly: true } }", "Set-Cookie: a=1; Path=/", "a=1; Path=/app; HttpOnly"),
+        ("'/'", "Set-Cookie: a=; Path=/; Max-Age=0; HttpOnly", "a=; Path=/app; Max-Age=0; HttpOnly"),
+        ("'/v2'", "Set-Cookie: a=; Path=/; Max-Age=0", "a=; Path=/; Max-Age=0"),
         ("'/v2/'", "Location: /v2/cart", "/app/cart"), ("'/app/v2'", "Location: /app/v2/x", "/app/x"),
         ("{ path: '/v2{rest}' }", "Location: /v2/x", "/app/x"), ("{ path: '/fixed' }", "Location: /fixed", "/fixed"),
         ("{ replacePrefix: '/', locations: false }", "Location: /x", "/x"),
@@ -208,10 +212,10 @@ import Testing
     @Test func translatesPrefixesWithParameters() throws {
         let harness = try RouteHarness(
             file: "{ path: '/{tenant}/app', upstream: 'main', rewrite: '/' }",
-            responding: "Location: /login\r\nSet-Cookie: a=1; Path=/\r\nContent-Length: 0\r\n\r\n")
+            responding: "Location: /login\r\nSet-Cookie: a=1; HttpOnly; Path=/\r\nContent-Length: 0\r\n\r\n")
         let response = try harness.request("//evil.test;Domain=x/app/y")
         let prefix = "/evil.test%3BDomain=x/app"
-        #expect(response["Location"] == "\(prefix)/login" && response["Set-Cookie"] == "a=1; Path=\(prefix)")
+        #expect(response["Location"] == "\(prefix)/login" && response["Set-Cookie"] == "a=1; HttpOnly; Path=\(prefix)")
         #expect(harness.lastBackendRequest?["X-Forwarded-Prefix"] == prefix)
     }
 
@@ -229,6 +233,14 @@ import Testing
             path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: Template("/v2"))), status: 302,
             responding: "Location: https://shop.test/v2/login\r\nContent-Length: 0\r\n\r\n")
         #expect(try harness.request("/app/x")["Location"] == "https://shop.test/app/login")
+    }
+
+    @Test(arguments: ["id=\"\"; Max-Age=0", "id=; Expires=Thu, 01 Jan 1970 00:00:00 GMT", "id=deleted; max-age=-1"])
+    func aDeletionReachesTheCookieOnEitherPath(cookie: String) throws {
+        let harness = try RouteHarness(
+            file: "{ path: '/app', upstream: 'main', rewrite: '/' }",
+            responding: "Set-Cookie: \(cookie); Path=/\r\nContent-Length: 0\r\n\r\n")
+        #expect(try harness.request("/app/out").all("Set-Cookie") == ["\(cookie); Path=/app", "\(cookie); Path=/"])
     }
 
     @Test func rewritesCookiePaths() throws {

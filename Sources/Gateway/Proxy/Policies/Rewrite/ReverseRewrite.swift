@@ -17,6 +17,9 @@ struct ReverseRewrite {
         var client: UnsafeRawBufferPointer
         /// Nil if paths are not translated.
         var backend: UnsafeRawBufferPointer?
+
+        /// Whether the backend's `/` is only a part of the client's site.
+        var narrowsRoot: Bool { backend?.isEmpty == true && !client.isEmpty }
     }
 
     private let publicPrefix: CompiledTemplate
@@ -55,6 +58,8 @@ struct ReverseRewrite {
                 (url != nil || isCookie && translatesCookies) && !value.contains(.lineFeed) || lacksSecure
                     || lacksHTTPOnly
             else { continue }
+            let isForScripts: Bool = isCookie && !cookies.addsHTTPOnly && !Self.hasAttribute("httponly", value)
+            if isForScripts, !value.contains(.lineFeed) { writeNarrowedDeletion(of: value, context, &output) }
             output.write(name, of: source)
             output.write(": ")
             withPrefixes(context.variables) { prefixes in
@@ -65,7 +70,7 @@ struct ReverseRewrite {
                     }
                     return
                 }
-                guard let url else { return write(cookie: value, prefixes, &output) }
+                guard let url else { return write(cookie: value, keepsRoot: isForScripts, prefixes, &output) }
                 output.write(0..<url.lowerBound, of: value)
                 write(url: UnsafeRawBufferPointer(rebasing: value[url]), prefixes, context, &output)
                 output.write(url.upperBound..<value.count, of: value)
@@ -241,16 +246,56 @@ struct ReverseRewrite {
 
     /// Writes a `Set-Cookie` value with its `Path` translated. A `Domain` equal to the rewritten host is removed,
     /// because browsers would reject the cookie.
-    private func write(cookie value: UnsafeRawBufferPointer, _ prefixes: Prefixes, _ output: inout HeadWriter) {
-        // Browsers accept such a cookie only with `Path=/` (RFC 6265bis section 4.1.3.2).
-        if !translatesCookies || value.startsIgnoringCase(with: "__Host-") { return output.write(value) }
+    ///
+    /// - Parameter keepsRoot: Whether `Path=/` stays, so that a page outside the route can read its API's CSRF cookie.
+    private func write(
+        cookie value: UnsafeRawBufferPointer, keepsRoot: Bool, _ prefixes: Prefixes, _ output: inout HeadWriter
+    ) {
+        guard translates(cookie: value) else { return output.write(value) }
         var start = value.firstIndex(of: .semicolon) ?? value.count
         output.write(0..<start, of: value)
         while start < value.count {
             let end = value[(start + 1)...].firstIndex(of: .semicolon) ?? value.count
-            write(attribute: UnsafeRawBufferPointer(rebasing: value[start + 1..<end]), prefixes, &output)
+            let attribute: UnsafeRawBufferPointer = UnsafeRawBufferPointer(rebasing: value[start + 1..<end])
+            write(attribute: attribute, keepsRoot: keepsRoot, prefixes, &output)
             start = end
         }
+    }
+
+    /// Browsers accept a `__Host-` cookie only with `Path=/` (RFC 6265bis section 4.1.3.2).
+    private func translates(cookie: UnsafeRawBufferPointer) -> Bool {
+        translatesCookies && !cookie.startsIgnoringCase(with: "__Host-")
+    }
+
+    /// Django and Express delete a session's cookie without repeating its `HttpOnly`. A deletion for `Path=/` therefore
+    /// gets a second line for the route's prefix, or signing out would leave the session in the browser.
+    private func writeNarrowedDeletion(
+        of cookie: UnsafeRawBufferPointer, _ context: Context, _ output: inout HeadWriter
+    ) {
+        guard translates(cookie: cookie), Self.isDeletion(cookie),
+            Self.attribute("path", of: cookie)?.equalsExactly("/") == true
+        else { return }
+        withPrefixes(context.variables) { prefixes in
+            guard prefixes.narrowsRoot else { return }
+            output.write("Set-Cookie: ")
+            write(cookie: cookie, keepsRoot: false, prefixes, &output)
+            output.write("\r\n")
+        }
+    }
+
+    private static func isDeletion(_ cookie: UnsafeRawBufferPointer) -> Bool {
+        if let age = attribute("max-age", of: cookie) {
+            return age.equalsExactly("0") || age.first == UInt8(ascii: "-")
+        }
+        let value: Slice<UnsafeRawBufferPointer> = cookie.prefix { $0 != .semicolon }.drop { $0 != UInt8(ascii: "=") }
+        return value.dropFirst().allSatisfy { $0 == .doubleQuote } && attribute("expires", of: cookie) != nil
+    }
+
+    private static func attribute(_ name: StaticString, of cookie: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+        for pair in PairList(cookies: cookie).dropFirst() {
+            if let value = pair[...].assignedValue(of: name) { return UnsafeRawBufferPointer(rebasing: value) }
+        }
+        return nil
     }
 
     private static func hasAttribute(_ name: StaticString, _ cookie: UnsafeRawBufferPointer) -> Bool {
@@ -259,7 +304,9 @@ struct ReverseRewrite {
         }
     }
 
-    private func write(attribute: UnsafeRawBufferPointer, _ prefixes: Prefixes, _ output: inout HeadWriter) {
+    private func write(
+        attribute: UnsafeRawBufferPointer, keepsRoot: Bool, _ prefixes: Prefixes, _ output: inout HeadWriter
+    ) {
         let text = attribute.drop { $0.isWhitespace }
         if !host.isEmpty, let value = text.assignedValue(of: "domain") {
             let domain = UnsafeRawBufferPointer(rebasing: value.drop { $0 == .period })
@@ -271,9 +318,9 @@ struct ReverseRewrite {
         guard let value = text.assignedValue(of: "path"), value.first == .slash else { return output.write(attribute) }
         output.write(" Path=")
         let path = UnsafeRawBufferPointer(rebasing: value)
+        guard path.count == 1, prefixes.narrowsRoot else { return write(path: path, prefixes, &output) }
         // A cookie for `/app/` would not be sent for `/app` itself.
-        let isRoot = path.count == 1 && prefixes.backend?.isEmpty == true && !prefixes.client.isEmpty
-        if isRoot { output.write(prefixes.client) } else { write(path: path, prefixes, &output) }
+        output.write(keepsRoot ? path : prefixes.client)
     }
 }
 

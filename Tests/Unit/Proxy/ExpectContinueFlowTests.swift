@@ -4,7 +4,7 @@ import Testing
 
 @testable import GatewayTestKit
 
-/// Which timeout applies while a client waits for 100 Continue.
+/// Who sends 100 Continue, and which timeout applies while a client waits for it.
 @Suite struct ExpectContinueFlowTests {
     private static let request =
         "POST / HTTP/1.1\r\nHost: test\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n"
@@ -15,6 +15,19 @@ import Testing
             [backend.address],
             timeouts: UpstreamTimeouts(connect: .seconds(20), response: response, idle: .seconds(20)),
             clients: ClientPolicy(timeouts: ClientTimeouts(requestBody: body)))
+    }
+
+    /// Java's client and botocore wait for it, and not every backend would send it.
+    @Test(arguments: [(true, 200), (false, 503)])
+    func emptyUploadGetsOneContinueFromTheGateway(isUp: Bool, status: Int) throws {
+        let backend = try TestBackend(named: "one")
+        let gateway = try TestGateway(TestGateway.configuration([backend.address]), isUsable: { _ in isUp })
+        let client = try gateway.connect()
+        for _ in 0..<2 {
+            try client.send("PUT / HTTP/1.1\r\nHost: test\r\nExpect: 100-continue\r\nContent-Length: 0\r\n\r\n")
+            #expect(try [client.readMessage().status, client.readMessage().status] == [100, status])
+        }
+        #expect(backend.requests.allSatisfy { $0["Expect"] == nil })
     }
 
     @Test func backendThatSendsNoContinueCauses504() throws {

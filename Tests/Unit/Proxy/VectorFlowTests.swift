@@ -19,7 +19,8 @@ import Testing
             try client.send(vector.message)
             client.shutdownWrite()
             let isHead = vector.message.starts(with: Array("HEAD ".utf8))
-            let response = try? client.readMessage(hasBody: !isHead)
+            var response = try? client.readMessage(hasBody: !isHead)
+            if response?.status == 100 { response = try? client.readMessage(hasBody: !isHead) }
             // A vector can hold more than one request.
             _ = try? client.readToEnd()
             let isTruncated = response?.text.contains("before its body was complete") ?? false

@@ -89,7 +89,7 @@ public enum RequestHeadWriter {
     ) -> Bool {
         switch field.known {
         case .host: return !head.replacesHost
-        case .expect: return head.traits.expectsContinue
+        case .expect: return head.traits.expectsContinue && !head.traits.framing.isEmpty
         case .trailer:
             return head.traits.framing == .chunked && TrailerSection.mayAnnounce(field.value, of: source)
         case .connection, .contentLength, .transferEncoding, .te, .upgrade, .http2Settings,

@@ -172,7 +172,7 @@ private struct RequestParserState {
             head.traits.framing = .length(length)
         }
         head.traits.isPersistent = connection.isPersistent(version: head.traits.version)
-        head.traits.expectsContinue = expectsContinue && !head.traits.framing.isEmpty
+        head.traits.expectsContinue = expectsContinue
         head.traits.wantsUpgrade =
             upgradeFieldCount == 1 && connection.upgrade && !upgradesToHTTP2 && head.traits.version == .http11
         head.connectionNamesFields = connection.namesFields

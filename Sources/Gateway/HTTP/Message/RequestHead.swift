@@ -78,7 +78,7 @@ public struct RequestTraits: Equatable, Sendable {
     public var framing = BodyFraming.none
     /// True if the client is willing to reuse the connection for another request.
     public var isPersistent = true
-    /// True for an HTTP/1.1 request that has a body and `Expect: 100-continue` (RFC 9110 section 10.1.1).
+    /// True for an HTTP/1.1 request with `Expect: 100-continue` (RFC 9110 section 10.1.1).
     public var expectsContinue = false
     /// True if the request asks for an upgrade that may be forwarded: it uses HTTP/1.1 and does not upgrade to HTTP/2.
     /// The new protocol starts after the request body.

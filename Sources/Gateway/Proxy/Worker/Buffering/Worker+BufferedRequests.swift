@@ -28,11 +28,17 @@ extension Worker where E: ~Copyable {
         request.pointee.body.buffer = buffer
         request.pointee.body.isExpected = true
         guard rest.isEmpty else { return bufferRequestBody(request, buffer, rest) }
-        if parsed.head.traits.expectsContinue, engine.unsentBytes(request.pointee.client) == 0 {
-            let head: StaticString = "HTTP/1.1 100 Continue\r\n\r\n"
-            if case .failed = send(head.buffer, to: request) { return handleEvent(.clientLost, request) }
-        }
+        guard sendContinueIfExpected(request) else { return handleEvent(.clientLost, request) }
         advanceBufferedRequest(request, buffer)
+    }
+
+    /// Answers `Expect: 100-continue` for a buffered or empty body. Returns false if the client is lost.
+    @inline(__always)
+    mutating func sendContinueIfExpected(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        guard request.pointee.exchange.request.expectsContinue, engine.unsentBytes(request.pointee.client) == 0,
+            case .failed = send(("HTTP/1.1 100 Continue\r\n\r\n" as StaticString).buffer, to: request)
+        else { return true }
+        return false
     }
 
     /// Stores received body bytes. Trailers are dropped, because a body with a length cannot carry them.

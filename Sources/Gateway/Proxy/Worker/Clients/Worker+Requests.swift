@@ -186,6 +186,7 @@ extension Worker where E: ~Copyable {
         {
             return startBufferingRequest(parsed, request, for: upstream, in: medium, rest: rest)
         }
+        if request.pointee.body.isRead, !sendContinueIfExpected(request) { return handleEvent(.clientLost, request) }
         var actions = ExchangeActions.connect
         if !buildBackendRequest(parsed, request, plan, for: upstream) {
             actions = request.pointee.exchange.handle(.invalidRequest(.headTooLarge))

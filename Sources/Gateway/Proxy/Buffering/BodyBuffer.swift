@@ -1,5 +1,6 @@
 import HTTP
 import Model
+import Posix
 
 /// The decoded bytes of one body on their way from a source to a sink. The oldest are in `file`, the next in a running
 /// write, and the newest in `memory`. `BodyBufferPool` has the operations that need memory or disk space.
@@ -15,6 +16,8 @@ struct BodyBuffer {
         /// The memory for the whole body is reserved at the start, so that storing it cannot fail.
         case memory
         case memoryAndDisk
+        /// A chunked request is kept in memory to learn its length. It is streamed after all once it proves large or slow.
+        case memoryWhileSmall
     }
 
     enum NextPart {
@@ -27,6 +30,11 @@ struct BodyBuffer {
 
     /// The number of bytes that are kept in memory, written, read or sent at a time.
     static let partBytes = ReceiveBufferLayout.capacity
+
+    /// With its head and one more receive, this much of a chunked request fits into a large buffer.
+    static let maxSmallBytes: Int = 128 << 10
+    /// How long a chunked request may take to prove small. Its backend may be meant to respond while it arrives.
+    static let maxSmallTime: Nanoseconds = .seconds(1)
 
     let kind: Kind
     let request: RequestSlot

@@ -92,7 +92,12 @@ struct BodyBufferPool: ~Copyable {
 
     /// Whether the buffer's memory has to be written to disk or sent before more is received.
     func isFull(_ buffer: Buffer) -> Bool {
-        buffer.pointee.medium != .memory && buffer.pointee.memory.count >= partBytes
+        buffer.pointee.medium == .memoryAndDisk && buffer.pointee.memory.count >= partBytes
+    }
+
+    /// Whether a request of unknown length has become too large to wait for its end.
+    func mustStream(_ buffer: Buffer) -> Bool {
+        buffer.pointee.medium == .memoryWhileSmall && buffer.pointee.end >= min(partBytes, BodyBuffer.maxSmallBytes)
     }
 
     /// The number of bytes to receive next, so that the buffer's memory does not outgrow its size class.
@@ -142,6 +147,32 @@ struct BodyBufferPool: ~Copyable {
     }
 
     // MARK: - Emptying
+
+    /// Adds the framing to the head in the request's `replayBuffer`: a length if the body is complete, and else chunks.
+    /// An incomplete or small body follows the head there, and so leaves in the same send.
+    mutating func finishHead(
+        of request: UnsafeMutablePointer<Request>, scratch: UnsafeMutableRawBufferPointer, _ buffers: inout BufferPool
+    ) {
+        guard let buffer = request.pointee.body.buffer else { preconditionFailure("the request is not buffered") }
+        let (count, isComplete): (Int, Bool) = (buffer.pointee.end, request.pointee.body.isRead)
+        var output: HeadWriter = HeadWriter(scratch)
+        HopFieldWriter.writeFraming(isComplete ? .length(UInt64(count)) : .chunked, to: &output)
+        output.write("\r\n")
+        // The framing takes the place of the empty line that ends the head.
+        request.pointee.replayBuffer.removeLast(2)
+        buffers.append(output.bytes ?? .empty, to: &request.pointee.replayBuffer)
+        if isComplete {
+            guard buffer.pointee.file == nil, request.pointee.fitsInReplayBuffer(count) else { return }
+            buffers.append(buffer.pointee.memory.bytes, to: &request.pointee.replayBuffer)
+        } else if count > 0 {
+            let end: Int = ChunkFraming.maxSizeLineBytes
+            let start: Int = ChunkFraming.writeSizeLine(count, endingAt: end, of: scratch)
+            buffers.append(UnsafeRawBufferPointer(rebasing: scratch[start..<end]), to: &request.pointee.replayBuffer)
+            buffers.append(buffer.pointee.memory.bytes, to: &request.pointee.replayBuffer)
+            buffers.append(ChunkFraming.dataEnd.buffer, to: &request.pointee.replayBuffer)
+        }
+        release(&request.pointee.body.buffer)
+    }
 
     /// Starts reading the next part from the file.
     mutating func load(_ buffer: Buffer) {

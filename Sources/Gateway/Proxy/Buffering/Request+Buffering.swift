@@ -20,12 +20,19 @@ extension Request {
         // FastCGI needs a length, and a slow upload would occupy one of the server's few processes.
         if isBuffered(.bufferedRequests) || upstream?.pointee.fastCGI != nil { return .memoryAndDisk }
         let traits = parsed.head.traits
-        guard case .length(let count) = traits.framing, count > arrivedBytes, count <= Self.maxAutomaticBodyBytes,
-            let plan, plan.pointee.buffersForSlowClients, plan.pointee.mirror == nil,
+        if case .length(let count) = traits.framing, count <= arrivedBytes || count > Self.maxAutomaticBodyBytes {
+            return nil
+        }
+        guard let plan, plan.pointee.buffersForSlowClients, plan.pointee.mirror == nil,
             upstream?.pointee.backends.first?.version.allowsHTTP2 == false,
             !traits.expectsContinue, !traits.wantsUpgrade, Self.hasDocument(parsed, fields)
         else { return nil }
-        return storage.hasOptionalMemory(for: Int(count)) ? .memory : nil
+        if case .length(let count) = traits.framing {
+            return storage.hasOptionalMemory(for: Int(count)) ? .memory : nil
+        }
+        // WSGI applications read a body without a length as empty. Only chunks can carry trailers, though.
+        let hasTrailers: Bool = (0..<parsed.head.fieldCount).contains { fields[$0].known == .trailer }
+        return !hasTrailers && storage.hasOptionalMemory(for: BodyBuffer.maxSmallBytes) ? .memoryWhileSmall : nil
     }
 
     /// Follows a blue-green switch that happened during the upload. A buffered request has no backend, so a drain does not

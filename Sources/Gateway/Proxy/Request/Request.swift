@@ -17,7 +17,7 @@ package struct RequestSlot: SlabIndex {
 struct Request {
     /// The kind of timeout that is currently armed on a request.
     enum Timer {
-        case none, requestBody, backoff, queue, hedge, flush, cacheLock, tunnel, disk, fileJob, slowClient
+        case none, requestBody, smallBody, backoff, queue, hedge, flush, cacheLock, tunnel, disk, fileJob, slowClient
     }
 
     /// Who else may use the request's backend connection.

@@ -67,6 +67,7 @@ extension Worker where E: ~Copyable {
         switch timer {
         case .none: break
         case .requestBody: handleRequestBodyTimeout(request)
+        case .smallBody: forwardBufferedRequest(request)
         case .backoff:
             if request.pointee.attempts.unacceptedSince != nil { moveToCurrentTable(request) }
             connectToBackend(request)

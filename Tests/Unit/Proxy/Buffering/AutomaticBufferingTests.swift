@@ -125,4 +125,40 @@ import Testing
         #expect(backend.requests.last?.body.isSame(as: body) == true)
         #expect(harness.waitUntilAllIsReleased())
     }
+
+    @Test(
+        arguments: [IOEngineKind.epoll, .ioUring],
+        [
+            ("application/json", 0, true), ("application/json", 100, true), ("text/xml", 100_000, true),
+            ("application/json", 3_000_000, false), ("video/mp4", 100, false),
+            ("application/json\r\nTrailer: X-Sum", 100, false),
+        ] as [(String, Int, Bool)])
+    func smallChunkedDocumentGetsALength(engine: IOEngineKind, upload: (String, Int, Bool)) throws {
+        let (type, count, hasLength) = upload
+        let (backend, body) = (try TestBackend(named: "one"), Harness.body(count))
+        let harness = try Harness([backend], .none, settings: NodeBufferingSettings(diskBytes: 0), engine: engine)
+        let client = try harness.gateway.connect()
+        let head: String =
+            "POST / HTTP/1.1\r\nHost: test\r\nContent-Type: \(type)\r\nTransfer-Encoding: chunked\r\n\r\n"
+        try client.send(Array(head.utf8) + Harness.chunked(body) + Array(TestSocket.get.utf8))
+        #expect(try [client.readMessage().status, client.readMessage().status] == [200, 200])
+        let request = try #require(backend.requests.first)
+        #expect(request.all("Content-Length") == (hasLength ? ["\(count)"] : []))
+        #expect(request.all("Transfer-Encoding") == (hasLength ? [] : ["chunked"]))
+        #expect(request.body.isSame(as: body))
+        #expect(harness.waitUntilAllIsReleased())
+    }
+
+    @Test(arguments: [IOEngineKind.epoll, .ioUring], ["", "5\r\nhel"])
+    func chunkedDocumentThatPausesIsStreamed(engine: IOEngineKind, start: String) throws {
+        let backend = try TestBackend(named: "one")
+        let harness = try Harness([backend], .none, engine: engine)
+        let client = try harness.start("Content-Type: application/json\r\nTransfer-Encoding: chunked")
+        try client.send(start)
+        #expect(harness.gateway.wait { backend.connectionCount == 1 })
+        try client.send(String("5\r\nhello\r\n0\r\n\r\n".dropFirst(start.count)))
+        #expect(try client.readMessage().status == 200)
+        #expect(backend.requests.last?.text == "hello" && backend.requests.last?["Transfer-Encoding"] == "chunked")
+        #expect(harness.waitUntilAllIsReleased())
+    }
 }

@@ -27,6 +27,7 @@ extension Worker where E: ~Copyable {
         let buffer = bodyBuffers.acquire(forBodyOf: request, in: medium)
         request.pointee.body.buffer = buffer
         request.pointee.body.isExpected = true
+        if medium == .memoryWhileSmall { setTimer(.smallBody, request, BodyBuffer.maxSmallTime) }
         guard rest.isEmpty else { return bufferRequestBody(request, buffer, rest) }
         guard sendContinueIfExpected(request) else { return handleEvent(.clientLost, request) }
         advanceBufferedRequest(request, buffer)
@@ -65,12 +66,10 @@ extension Worker where E: ~Copyable {
     mutating func advanceBufferedRequest(
         _ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>, needsMore: Bool = false
     ) {
-        if request.pointee.body.isRead {
-            return buffer.pointee.job == nil ? forwardBufferedRequest(request, buffer) : awaitDisk(request)
+        if request.pointee.body.isRead || bodyBuffers.mustStream(buffer) {
+            return buffer.pointee.job == nil ? forwardBufferedRequest(request) : awaitDisk(request)
         }
-        do throws(BufferFailure) {
-            try bodyBuffers.spillIfFull(buffer)
-        } catch {
+        do throws(BufferFailure) { try bodyBuffers.spillIfFull(buffer) } catch {
             bodyBuffers.storage.record(error)
             return failBuffering(request)
         }
@@ -83,26 +82,14 @@ extension Worker where E: ~Copyable {
             engine.receive(
                 request.pointee.client, limit: min(request.pointee.bodyReceiveLimit, bodyBuffers.receiveLimit(buffer)))
         }
-        if request.pointee.timer != .requestBody { armRequestBodyTimer(request) }
+        if request.pointee.timer != .requestBody, request.pointee.timer != .smallBody { armRequestBodyTimer(request) }
     }
 
-    private mutating func forwardBufferedRequest(
-        _ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>
-    ) {
+    mutating func forwardBufferedRequest(_ request: UnsafeMutablePointer<Request>) {
         request.pointee.timer = .none
         request.pointee.body.bufferedAt = now
-        var output = HeadWriter(scratch.lines)
-        HopFieldWriter.writeFraming(.length(UInt64(buffer.pointee.end)), to: &output)
-        output.write("\r\n")
-        // The length takes the place of the empty line that ends the head.
-        request.pointee.replayBuffer.removeLast(2)
-        buffers.append(output.bytes ?? .empty, to: &request.pointee.replayBuffer)
-        if buffer.pointee.file == nil, request.pointee.fitsInReplayBuffer(buffer.pointee.end) {
-            // A small body leaves in one send with its head.
-            buffers.append(buffer.pointee.memory.bytes, to: &request.pointee.replayBuffer)
-            bodyBuffers.release(&request.pointee.body.buffer)
-        }
-        handleEvent(.requestEnd, request)
+        bodyBuffers.finishHead(of: request, scratch: scratch.lines, &buffers)
+        if request.pointee.body.isRead { handleEvent(.requestEnd, request) }
         // Backends may have failed, come or gone during the upload.
         moveToCurrentTable(request)
         request.pointee.followSplit()

@@ -51,6 +51,26 @@ import Waiting
         #expect(busy.first?.limit == "hourly" && busy.first?.subject == "10.0.0.1" && busy.first?.refused == 2)
     }
 
+    @Test func preflightsAreFreeOnlyIfTheGatewayAnswersThem() throws {
+        var answering: Route = route("/cors", ["hourly"])
+        answering.behavior.cors = CORSPolicy()
+        let (gateway, _) = try makeGateway([Self.hourly], [answering, route("/", ["hourly"])])
+        let client = try gateway.connect()
+        func preflight(_ path: String, from address: String) throws -> Int {
+            let fields: String = forwardedFor(
+                address, "Origin: https://a.test\r\nAccess-Control-Request-Method: PUT\r\n")
+            try client.send("OPTIONS \(path) HTTP/1.1\r\nHost: test\r\n\(fields)\r\n")
+            return try client.readMessage().status
+        }
+        for status in [200, 200, 429, 429] {
+            #expect(try preflight("/cors", from: "10.0.0.1") == 204)
+            let response = try client.get("/cors", fields: forwardedFor("10.0.0.1", "Origin: https://a.test\r\n"))
+            let exposed: String? = status == 429 ? "Retry-After, RateLimit, RateLimit-Policy" : nil
+            #expect(response.status == status && response["Access-Control-Expose-Headers"] == exposed)
+        }
+        #expect(try (0..<3).map { _ in try preflight("/", from: "10.0.0.2") } == [200, 200, 429])
+    }
+
     @Test func eachPlanLimitsOnlyItsConsumers() throws {
         var free = RateLimit(name: "free", rate: .init(requests: 1, period: .seconds(3600)))
         var paid = RateLimit(name: "paid", rate: .init(requests: 3, period: .seconds(3600)), by: .header("apikey"))

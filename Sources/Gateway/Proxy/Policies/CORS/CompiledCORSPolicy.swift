@@ -71,10 +71,14 @@ struct CompiledCORSPolicy {
     }
 
     /// Writes the CORS fields that every response needs. Error responses need them too, or the browser hides the error
-    /// from the page.
-    func writeResponseFields(for origin: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
+    /// from the page. A refused page may also read when to try again.
+    func writeResponseFields(for origin: UnsafeRawBufferPointer, status: UInt16, _ output: inout HeadWriter) {
         writeOrigin(origin, &output)
-        if !origin.isEmpty, allows(origin) { output.write(exposeHeadersLine) }
+        guard !origin.isEmpty, allows(origin) else { return }
+        output.write(exposeHeadersLine)
+        if status == 429 || status == 503 {
+            output.write("Access-Control-Expose-Headers: Retry-After, RateLimit, RateLimit-Policy\r\n")
+        }
     }
 
     /// Drops the backend's own CORS fields from its response.

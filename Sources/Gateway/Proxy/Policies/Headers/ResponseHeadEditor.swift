@@ -42,7 +42,7 @@ struct ResponseHeadEditor {
         if let variables {
             if let cors = plan.pointee.cors {
                 cors.pointee.drop(from: fields, count: count, of: source)
-                cors.pointee.writeResponseFields(for: variables.origin, &output)
+                cors.pointee.writeResponseFields(for: variables.origin, status: head.traits.status, &output)
             }
             if let id = request.pointee.steps.newSplitID, !isForPeer {
                 plan.pointee.split?.pointee.writeCookie(id, isSecure: variables.isSecure, to: &output)

@@ -77,7 +77,9 @@ struct LocalResponseComposer {
         let (plan, variables) = (request.pointee.plan, request.pointee.variables)
         edits?.write(variables, to: &output)
         plan?.pointee.securityHeaders?.pointee.write(excluding: fields, count: 0, of: .empty, and: edits, to: &output)
-        if let variables { plan?.pointee.cors?.pointee.writeResponseFields(for: variables.origin, &output) }
+        if let variables {
+            plan?.pointee.cors?.pointee.writeResponseFields(for: variables.origin, status: status, &output)
+        }
         return UnsafeRawBufferPointer(rebasing: linesBuffer[..<(idEnd + (output.count ?? 0))])
     }
 

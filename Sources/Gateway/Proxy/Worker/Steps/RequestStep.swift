@@ -39,12 +39,12 @@ extension RequestStepRunner where Self: ~Copyable {
             if result.isNext, let rules = plan.pointee.clientSubjects {
                 result = run(.clientSubjects(rules), parsed, subject)
             }
+            // Browsers send a preflight without credentials, and show its 429 to the page only as a network error.
+            if result.isNext, let cors = plan.pointee.cors { result = run(.preflight(cors), parsed, subject) }
             // Limits by address come before authentication, so that they also slow down guessing. The others follow it.
             if result.isNext, let limits = plan.pointee.limits {
                 result = run(.rateLimits(limits, end: limits.pointee.addressRuleCount), parsed, subject)
             }
-            // A preflight precedes authentication, because browsers send it without credentials.
-            if result.isNext, let cors = plan.pointee.cors { result = run(.preflight(cors), parsed, subject) }
             if result.isNext, let rules = plan.pointee.access { result = run(.authentication(rules), parsed, subject) }
             if result.isNext, let limits = plan.pointee.limits {
                 result = run(.rateLimits(limits, end: limits.pointee.rules.count), parsed, subject)

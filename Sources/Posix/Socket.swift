@@ -181,6 +181,12 @@ public enum Socket {
         try? set(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
     }
 
+    /// Makes the kernel notice within two minutes that a silent peer is gone. The probes also keep the connection in
+    /// the tables of firewalls and NAT routers.
+    public static func enableKeepAlive(_ descriptor: Int32) {
+        enableKeepAlive(descriptor, idleSeconds: 60, intervalSeconds: 10, probes: 6)
+    }
+
     /// Makes `close` send RST, which frees all resources at once and avoids TIME_WAIT.
     public static func resetOnClose(_ descriptor: Int32) {
         var option = linger(l_onoff: 1, l_linger: 0)

@@ -406,6 +406,8 @@ package final class WorkerPool: Sendable {
             for descriptor in descriptors { close(descriptor) }
             throw error
         }
+        // Accepted connections inherit keepalive too. A socket from a replaced process may lack it.
+        for descriptor in descriptors { Socket.enableKeepAlive(descriptor) }
         return (descriptors, bound)
     }
 

@@ -1,3 +1,4 @@
+import Glibc
 import HTTP
 import Model
 import Posix
@@ -152,5 +153,25 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
         #expect(gateway.wait { gateway.pool.statistics.activeRequests == 0 })
         #expect(try proxy.get(fields: "X-Forwarded-For: 192.0.2.7\r\n").status == 200)
+    }
+
+    @Test(arguments: [IOEngineKind.epoll, .ioUring])
+    func kernelProbesASilentClient(engine: IOEngineKind) throws {
+        let backend = try TestBackend(named: "one")
+        let options: DataPlaneOptions = DataPlaneOptions(limits: TestGateway.limits, engine: engine)
+        let gateway = try TestGateway([backend.address], options: options)
+        let client = try gateway.connect()
+        #expect(try client.get().status == 200)
+        let (local, peer): (SocketAddress?, SocketAddress?) = (client.localAddress, client.peerAddress)
+        let accepted: Int32 = try #require(
+            (0..<getdtablesize()).first { Socket.peerAddress(of: $0) == local && Socket.localAddress(of: $0) == peer })
+        func option(_ level: Int32, _ name: Int32) -> Int32 {
+            var (value, length): (Int32, socklen_t) = (-1, 4)
+            getsockopt(accepted, level, name, &value, &length)
+            return value
+        }
+        #expect(option(SOL_SOCKET, SO_KEEPALIVE) == 1)
+        #expect([TCP_KEEPIDLE, TCP_KEEPINTVL, TCP_KEEPCNT].map { option(Int32(IPPROTO_TCP), $0) } == [60, 10, 6])
+        withExtendedLifetime((client, gateway)) {}
     }
 }

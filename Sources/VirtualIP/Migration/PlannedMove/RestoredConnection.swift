@@ -43,6 +43,9 @@ package enum RestoredConnection: ImportedConnection {
                 resumed.socket.tls = tls
                 if mayBeStale, tls == nil {
                     Socket.enableKeepAlive(resumed.socket.descriptor, idleSeconds: 1, intervalSeconds: 1, probes: 3)
+                } else {
+                    // A restored socket has no listener from which to inherit it.
+                    Socket.enableKeepAlive(resumed.socket.descriptor)
                 }
                 connections.append(resumed)
             case .tunnel(let tunnel): if let resumed = tunnel.resume() { tunnels.append(resumed) }

@@ -88,12 +88,11 @@ extension Worker where E: ~Copyable {
         tcpConnections[slot].pointee.isClientReset = true
     }
 
-    /// Makes the kernel notice within two minutes that a silent peer is gone. The probes also keep the connection in
-    /// the tables of firewalls and NAT routers.
+    /// The client's socket has keepalive from its listener, but with shorter intervals if it has migrated here.
     func enableTCPKeepAlive(_ client: UnsafeMutablePointer<ClientConnection>) {
         guard let request = request(on: client) else { return }
         for slot in [request.pointee.client, request.pointee.backendConnection] {
-            Socket.enableKeepAlive(engine.descriptor(slot), idleSeconds: 60, intervalSeconds: 10, probes: 6)
+            Socket.enableKeepAlive(engine.descriptor(slot))
         }
     }
 }

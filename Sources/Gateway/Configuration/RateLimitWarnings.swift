@@ -28,7 +28,8 @@ extension GatewayConfiguration {
             return "only an auth provider may set that header; add it to requestHeaders.keep"
         }
         let trustsProxies = trustsProxies(with: .xForwardedFor)
-        guard KnownField.named(name) == .proxyAsserted, !trustsProxies else { return nil }
+        guard KnownField.named(name) == .proxyAsserted, ProxyAssertedField.needsTrustedProxy(name), !trustsProxies
+        else { return nil }
         return "only trusted proxies may send that header; set clients.trustedProxies"
     }
 }

@@ -20,7 +20,7 @@ ANY_CERTIFICATE.check_hostname, ANY_CERTIFICATE.verify_mode = False, ssl.CERT_NO
 HOP_HEADERS = {"connection", "content-length"}
 # The gateway sends these even if the original does not, so behaviour.py compares their values.
 GATEWAY_HEADERS = {"x-real-ip", "x-request-id", *(f"x-forwarded-{name}" for name in ("for", "proto", "host", "prefix"))}
-GATEWAY_HEADERS |= {"x-consumer-name", "x-consumer-groups"}
+GATEWAY_HEADERS |= {"x-forwarded-port", "x-consumer-name", "x-consumer-groups"}
 
 
 class Request(NamedTuple):

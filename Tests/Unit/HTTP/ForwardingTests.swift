@@ -31,6 +31,7 @@ import Testing
                 X-Forwarded-For: 192.0.2.7\r
                 X-Forwarded-Proto: http\r
                 X-Forwarded-Host: example.com\r
+                X-Forwarded-Port: 80\r
                 \r\n
                 """)
     }
@@ -57,6 +58,7 @@ import Testing
                 X-Forwarded-For: 192.0.2.7\r
                 X-Forwarded-Proto: http\r
                 X-Forwarded-Host: b.example:81\r
+                X-Forwarded-Port: 81\r
                 Content-Length: 7\r
                 \r\n
                 """)
@@ -79,6 +81,7 @@ import Testing
                 X-Forwarded-For: 192.0.2.7\r
                 X-Forwarded-Proto: http\r
                 X-Forwarded-Host: a\r
+                X-Forwarded-Port: 80\r
                 Connection: upgrade\r
                 Upgrade: websocket\r
                 \r\n

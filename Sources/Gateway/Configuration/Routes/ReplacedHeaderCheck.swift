@@ -55,7 +55,7 @@ extension GatewayConfiguration {
         }
         switch KnownField.named(name) {
         case .proxyAsserted:
-            if isRequestID(name) || trustsProxies(with: .xForwardedFor) {
+            if isRequestID(name) || !ProxyAssertedField.needsTrustedProxy(name) || trustsProxies(with: .xForwardedFor) {
                 return nil
             }
             return finding(

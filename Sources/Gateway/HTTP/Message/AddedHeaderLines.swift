@@ -47,7 +47,9 @@ public struct RequestHeadEdits: @unchecked Sendable {
     public var query: UnsafeRawBufferPointer?
     /// The Host value to send to the backend, or empty to keep the host that the client requested.
     public var host = UnsafeRawBufferPointer.empty
-    public var replacedFields: ReplacedForwardingFields = ReplacedForwardingFields(rawValue: 0)
+    public var replacedFields: ReplacedForwardingFields
 
-    public init() {}
+    public init(replacedFields: ReplacedForwardingFields = ReplacedForwardingFields(rawValue: 0)) {
+        self.replacedFields = replacedFields
+    }
 }

@@ -17,4 +17,6 @@ public struct ReplacedForwardingFields: OptionSet, Sendable {
     static var proto: Self { Self(rawValue: 1) }
     static var host: Self { Self(rawValue: 2) }
     static var forwarded: Self { Self(rawValue: 4) }
+    /// X-Forwarded-Port, which a route can also remove or add to.
+    public static var port: Self { Self(rawValue: 8) }
 }

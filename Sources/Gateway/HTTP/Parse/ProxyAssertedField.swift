@@ -22,6 +22,11 @@ public enum ProxyAssertedField {
         }
     }
 
+    /// Whether backends get such a field only from a trusted proxy, and never from the gateway itself.
+    public static func needsTrustedProxy(_ name: String) -> Bool {
+        name.lowercased() != ForwardingFieldsWriter.portField.description
+    }
+
     private static let urlNames: [StaticString] = [
         "x-forwarded-port", "x-forwarded-prefix", "x-forwarded-scheme", "x-forwarded-protocol", "x-forwarded-ssl",
         "x-forwarded-path", "x-forwarded-uri", "x-scheme", "x-url-scheme", "front-end-https", "x-proxied-https",

@@ -1,19 +1,22 @@
 import Posix
 
 /// Writes the fields that tell a backend about the client: X-Real-IP, X-Forwarded-For, X-Forwarded-Proto,
-/// X-Forwarded-Host and Forwarded (RFC 7239).
+/// X-Forwarded-Host, X-Forwarded-Port and Forwarded (RFC 7239).
 ///
 /// Values from an untrusted peer are dropped. For a trusted peer, the configured field is preserved and extended, and
 /// the other one is still dropped because a client may have written it. X-Real-IP and X-Forwarded-* are always written,
 /// and Forwarded is written if the request had it, so that a backend never sees a forged value.
 public enum ForwardingFieldsWriter {
+    /// This field stays a `ProxyAssertedField`, because any route may edit it.
+    public static let portField: StaticString = "x-forwarded-port"
+
     @inline(__always)
     public static func write(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         _ context: ForwardingContext, except replaced: ReplacedForwardingFields = ReplacedForwardingFields(rawValue: 0),
         to output: inout HeadWriter
     ) {
-        if context.isFromCachePeer { return copyAll(head, source, fields, except: replaced, &output) }
+        if context.isFromCachePeer { return copyAll(head, source, fields, context, except: replaced, &output) }
         output.write("X-Real-IP: ")
         output.write(context.client)
         output.write("\r\n")
@@ -29,6 +32,7 @@ public enum ForwardingFieldsWriter {
                 source, fields, count: head.fieldCount, in: .forwarded, trusted: context.trustedProxies)
         if !replaced.contains(.proto) { writeProto(isHTTPSAtProxy ? .https : context.scheme, &output) }
         if !replaced.contains(.host) { writeHost(head, source, &output) }
+        writePort(head, source, isHTTPS: isHTTPSAtProxy || context.scheme == .https, except: replaced, &output)
         if head.hasForwardedField, !replaced.contains(.forwarded) {
             writeForwarded(head, source, fields, context, &output)
         }
@@ -37,12 +41,13 @@ public enum ForwardingFieldsWriter {
     @inline(never)
     private static func copyAll(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
-        except replaced: ReplacedForwardingFields, _ output: inout HeadWriter
+        _ context: ForwardingContext, except replaced: ReplacedForwardingFields, _ output: inout HeadWriter
     ) {
         _ = copyLines(of: .realIP, head, source, fields, &output)
         _ = copyLines(of: .forwardedFor, head, source, fields, &output)
         if !replaced.contains(.proto) { _ = copyLines(of: .forwardedProto, head, source, fields, &output) }
         if !replaced.contains(.host) { _ = copyLines(of: .forwardedHost, head, source, fields, &output) }
+        writePortBehindProxy(head, source, fields, context, except: replaced, &output)
         if !replaced.contains(.forwarded) { _ = copyLines(of: .forwarded, head, source, fields, &output) }
     }
 
@@ -62,6 +67,7 @@ public enum ForwardingFieldsWriter {
         if !replaced.contains(.host), !copyLines(of: .forwardedHost, head, source, fields, &output) {
             writeHost(head, source, &output)
         }
+        writePortBehindProxy(head, source, fields, context, except: replaced, &output)
         if head.hasForwardedField, !replaced.contains(.forwarded) {
             writeForwarded(head, source, fields, context, &output)
         }
@@ -81,6 +87,41 @@ public enum ForwardingFieldsWriter {
         output.write("X-Forwarded-Host: ")
         output.write(head.authority, of: source)
         output.write("\r\n")
+    }
+
+    /// Writes the port of the URL that X-Forwarded-Proto and X-Forwarded-Host describe. The listener's port would be wrong
+    /// behind NAT or a proxy. A route that replaces one of those fields describes a URL whose port is unknown.
+    private static func writePort(
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, isHTTPS: Bool, except replaced: ReplacedForwardingFields,
+        _ output: inout HeadWriter
+    ) {
+        guard !head.authority.isEmpty, replaced.isDisjoint(with: [.proto, .host, .port]) else { return }
+        guard head.host.end + 1 < head.authority.end else {
+            return isHTTPS ? output.write("X-Forwarded-Port: 443\r\n") : output.write("X-Forwarded-Port: 80\r\n")
+        }
+        output.write("X-Forwarded-Port: ")
+        output.write(head.host.end + 1..<head.authority.end, of: source)
+        output.write("\r\n")
+    }
+
+    /// Writes the port, unless a trusted proxy has sent it, or has replaced the Host that would tell it.
+    private static func writePortBehindProxy(
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ context: ForwardingContext, except replaced: ReplacedForwardingFields, _ output: inout HeadWriter
+    ) {
+        var isHTTPS: Bool?
+        for index in 0..<head.fieldCount {
+            let field: HeaderField = fields[index]
+            let value: UnsafeRawBufferPointer = UnsafeRawBufferPointer(rebasing: source[field.value.range])
+            if shouldCopy(field, .forwardedProto, head, source, fields) {
+                isHTTPS = isHTTPS ?? value.startsIgnoringCase(with: "https")
+            } else if shouldCopy(field, .forwardedHost, head, source, fields) {
+                if !value.equalsExactly(UnsafeRawBufferPointer(rebasing: source[head.authority.range])) { return }
+            } else if field.known == .proxyAsserted, source.equalsIgnoringCase(field.name, portField) {
+                if RequestHeadWriter.forwards(field, of: head, source, fields, context, .none) { return }
+            }
+        }
+        writePort(head, source, isHTTPS: isHTTPS ?? (context.scheme == .https), except: replaced, &output)
     }
 
     /// Writes a Forwarded field with an element for this hop. Earlier elements are preserved if the request came from a

@@ -99,7 +99,7 @@ import Testing
     private func forwardingFields(_ host: String, client: String = "192.0.2.1") -> [String] {
         [
             "X-Real-IP: \(client)", "X-Forwarded-For: \(client), 127.0.0.1", "X-Forwarded-Proto: http",
-            "X-Forwarded-Host: \(host)",
+            "X-Forwarded-Host: \(host)", "X-Forwarded-Port: 80",
         ]
     }
 

@@ -43,4 +43,31 @@ import Testing
         let gateway = try TestGateway(try AssembledConfiguration(ConfigurationFile.stored(["main": main])).merged)
         #expect(try gateway.connect().get(fields: "X-Forwarded-Host: www.test\r\n").status == status)
     }
+
+    @Test(
+        arguments: [
+            (false, "test", "", "", ["80"]), (false, "test:", "", "", ["80"]), (false, "[::1]:8443", "", "", ["8443"]),
+            (false, "test:81", "X-Forwarded-Port: 1\r\nX_Forwarded_Port: 2\r\nX-Forwarded-Proto: https", "", ["81"]),
+            (true, "test", "X-Forwarded-Proto: https", "", ["443"]),
+            (true, "test:8443", "X-Forwarded-Host: test:8443", "", ["8443"]),
+            (true, "test", "X-Forwarded-Port: 444", "", ["444"]),
+            (true, "test", "X-Forwarded-Port: 444\r\nConnection: X-Forwarded-Port", "", ["80"]),
+            (true, "inner:8080", "X-Forwarded-Host: www.test", "", []),
+            (false, "test", "", "set: { 'X-Forwarded-Port': '9' }", ["9"]),
+            (false, "test", "", "remove: ['x-forwarded-port']", []),
+            (false, "test", "", "set: { 'X-Forwarded-Proto': 'https' }", []),
+        ] as [(Bool, String, String, String, [String])])
+    func thePortIsThatOfTheClientsURL(isTrusted: Bool, host: String, sent: String, edit: String, ports: [String]) throws
+    {
+        let backend = try TestBackend(named: "app")
+        let configuration: GatewayConfiguration = try RouteFile.read(
+            "{ path: '/', upstream: '\(backend.address)', requestHeaders: { \(edit) } }",
+            "clients: { trustedProxies: [\(isTrusted ? "'127.0.0.1'" : "")] }")
+        let gateway = try TestGateway(configuration, pki: nil)
+        let client = try gateway.connect()
+        try client.send("GET / HTTP/1.1\r\nHost: \(host)\r\n\(sent)\(sent.isEmpty ? "" : "\r\n")\r\n")
+        #expect(try client.readMessage().status == 200)
+        #expect(backend.requests.last?.all("X-Forwarded-Port") == ports)
+        #expect(backend.requests.last?["X_Forwarded_Port"] == nil)
+    }
 }

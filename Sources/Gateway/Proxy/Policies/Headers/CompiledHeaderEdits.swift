@@ -31,7 +31,7 @@ struct CompiledHeaderEdits {
 
     let droppedNames: FieldNameSet
     let addedNames: FieldNameSet
-    let replacedFields: ReplacedForwardingFields
+    private(set) var replacedFields: ReplacedForwardingFields
     private let lines: UnsafeBufferPointer<Line>
     /// All header lines that the route adds, serialized in advance. It is empty if any value contains a template
     /// variable.
@@ -53,6 +53,7 @@ struct CompiledHeaderEdits {
         needsVariables = !lines.allSatisfy(\.value.isConstant)
         let texts = changes.lines.map { "\($0.name): \($0.value.texts.joined())\r\n" }
         constantLines = needsVariables ? .empty : arena.copy(texts.joined())
+        if affects(ForwardingFieldsWriter.portField.buffer) { replacedFields.insert(.port) }
     }
 
     /// Returns whether a field with this name is removed, set or added.

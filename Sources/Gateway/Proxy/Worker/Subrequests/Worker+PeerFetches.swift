@@ -61,7 +61,8 @@ extension Worker where E: ~Copyable {
         defer { for index in withheld { fields[index].known = .unknown } }
         var line = HeadWriter(scratch.response)
         options.cache.peerFetchRequirements(in: scope).write(to: &line)
-        var edits = RequestHeadEdits()
+        // The peer derives X-Forwarded-Port itself, because a stated one would join its cache key.
+        var edits = RequestHeadEdits(replacedFields: .port)
         edits.lines.add(line.bytes ?? .empty)
         var trace = RequestTraceContext.decide(
             head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: false, &traceRandom)

@@ -43,7 +43,7 @@ package struct ClusterState: Equatable, Sendable {
     package internal(set) var drainedWithoutTimeout: Set<NodeID> = []
     package internal(set) var trust = ClusterTrust()
     package internal(set) var ticketKeys = ReplicatedSessionTicketKeys()
-    /// The cluster-wide secret for sticky sessions, or nil until an upstream needs one.
+    /// The cluster-wide secret for sticky sessions, or nil until the leader has stored one.
     package internal(set) var stickySecret: String?
     package internal(set) var journal = ClusterEventJournal()
     package internal(set) var problems: ProblemHistory = ProblemHistory()

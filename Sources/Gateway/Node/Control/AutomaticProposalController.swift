@@ -128,7 +128,7 @@ final class AutomaticProposalController {
         case .seed: return isLeader && isSeedDue(view.state) ? context.seed?.command : nil
         case .expire: return isLeader ? expireRegistrations() : nil
         case .ticketKey: return isLeader ? rotateTicketKeysCommand(view) : nil
-        case .stickySecret: return isLeader ? stickySecretCommand(view.state) : nil
+        case .stickySecret: return isLeader && view.state.lacksStickySecret ? .newStickySecret(at: .now()) : nil
         case .backendSelection: return dataPlane.backendSelectionCommand(view)
         case .names: return isLeader ? names.nextCommand(view) : nil
         case .kubernetes: return isLeader ? kubernetes.nextCommand(view) : nil
@@ -160,7 +160,7 @@ final class AutomaticProposalController {
     }
 
     private func isSeedDue(_ state: ClusterState) -> Bool {
-        state.configuration == nil && context.seed?.unsafeSetting == nil
+        state.configuration == nil && context.seed?.unsafeSetting == nil && !state.lacksStickySecret
             && (context.seed?.requiredLevel?.level ?? .released) <= state.level
     }
 
@@ -214,16 +214,6 @@ final class AutomaticProposalController {
             dataPlane.configuration?.listeners.contains(where: { $0.tls != nil }) == true
         else { return nil }
         return .rotateTicketKeys(ReplicatedSessionTicketKeys.Entry(key: .random(), at: date))
-    }
-
-    /// Returns the command that stores a cluster-wide secret for sticky sessions, if an upstream needs one and has no
-    /// secret of its own.
-    private func stickySecretCommand(_ state: ClusterState) -> ClusterStateCommand? {
-        guard state.stickySecret == nil, state.level >= .second,
-            dataPlane.configuration?.upstreams.contains(where: { $0.sticky != nil && $0.sticky?.secret == nil }) == true
-        else { return nil }
-        let parts = (0..<4).map { _ in String(UInt64.random(in: .min ... .max), radix: 36) }
-        return .setStickySecret(parts.joined(separator: "-"), at: .now())
     }
 
     private func removeReportsOfAbsentNodes(_ view: ClusterStateView) -> ClusterStateCommand? {

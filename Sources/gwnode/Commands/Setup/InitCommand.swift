@@ -206,6 +206,7 @@ struct InitCommand: Command {
                 cluster = name
                 // The level can rise only while all members run, so a later feature might be refused in an outage.
                 _ = state.apply(.cluster(.raiseLevel(.newest, author: author, at: .now())))
+                _ = state.apply(.cluster(.newStickySecret(at: .now())))
                 try apply(Self.gatewayFile(address, backends, policy))
             case .backup(let path, let keySource, let address):
                 let file = try BackupFile(path, keySource)

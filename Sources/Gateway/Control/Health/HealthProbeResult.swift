@@ -98,6 +98,8 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .connected: "connected"
+        case .status(let code, false) where code == 400 || code == 421:
+            "\(Self.statusPrefix)\(code); if the backend refuses the check's Host, set health.host"
         case .status(let code, _): "\(Self.statusPrefix)\(code)"
         case .expectedReply: "expected reply"
         case .unexpectedReply(let line): Self.unexpectedReplyPrefix + (line.map { " \"\($0)\"" } ?? "")

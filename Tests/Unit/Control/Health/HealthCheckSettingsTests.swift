@@ -153,4 +153,11 @@ import Testing
         let local = Dictionary(uniqueKeysWithValues: verdicts)
         #expect(BackendAvailability(gateway, [:], local: local, hasQuorum: false).usable == [])
     }
+
+    @Test(arguments: [(400, true), (421, true), (500, false)])
+    func aRefusedHostNamesItsKey(status: Int, namesKey: Bool) throws {
+        let reason: String = try #require(HealthCheck.HTTPProbe().result(status: status)).description
+        #expect(reason.hasPrefix("status \(status)") && reason.contains("set health.host") == namesKey)
+        #expect(HealthCheck.HTTPProbe(statuses: [400...599]).result(status: status)?.description == "status \(status)")
+    }
 }

@@ -15,6 +15,7 @@ package final class ListenerSettings: @unchecked Sendable {
     let redirectPort: UInt16
     /// The only hosts that are redirected, or nil for all.
     private let redirectedHosts: CertifiedHosts?
+    private let servesProxiedHTTPS: Bool
     /// The networks of the load balancers that may connect to this listener and must send a PROXY protocol header. If
     /// empty, anyone may connect and no PROXY header is expected.
     let proxyProtocolSources: [IPNetwork]
@@ -28,7 +29,7 @@ package final class ListenerSettings: @unchecked Sendable {
 
     package init(
         name: String = "", tlsServer: TLSServerContext? = nil, addedFields: String = "", redirectPort: UInt16 = 0,
-        redirectedHosts: CertifiedHosts? = nil,
+        redirectedHosts: CertifiedHosts? = nil, servesProxiedHTTPS: Bool = false,
         proxyProtocolSources: [IPNetwork] = [], acceptsHTTP2: Bool = false, forwardsTCP: Bool = false,
         hasOwnAddresses: Bool = false, passthroughHosts: PassthroughHosts? = nil
     ) {
@@ -36,6 +37,7 @@ package final class ListenerSettings: @unchecked Sendable {
         self.tlsServer = tlsServer
         self.redirectPort = redirectPort
         self.redirectedHosts = redirectedHosts
+        self.servesProxiedHTTPS = servesProxiedHTTPS
         self.forwardsTCP = forwardsTCP
         self.hasOwnAddresses = hasOwnAddresses
         self.passthroughHosts = passthroughHosts
@@ -69,11 +71,10 @@ package final class ListenerSettings: @unchecked Sendable {
     }
 
     @inline(never)
-    func redirect(for host: UnsafeRawBufferPointer, isHTTPS: () -> Bool) -> ListenerRedirect {
-        guard let redirectedHosts else { return ListenerRedirect(port: redirectPort) }
-        // A proxy that has terminated TLS would bring the redirected request here again.
-        guard redirectedHosts.contains(host), !isHTTPS() else { return .none }
-        return ListenerRedirect(port: redirectPort, isCacheable: false)
+    func redirect(for host: UnsafeRawBufferPointer) -> ListenerRedirect {
+        guard redirectedHosts?.contains(host) != false else { return .none }
+        return ListenerRedirect(
+            port: redirectPort, isCacheable: redirectedHosts == nil, servesProxiedHTTPS: servesProxiedHTTPS)
     }
 
     func allowsPeer(_ peer: IPAddress) -> Bool {

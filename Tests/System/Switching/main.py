@@ -84,7 +84,7 @@ class Gateway:
         tls = {"certificates": [self.server.files], "certificateDirectory": f"{self.folder}/certs"}
         keys = {
             "plain": {},
-            "redirect": {"redirectTo": "tls"},
+            "redirect": {"redirectTo": "tls", "clients": {"trustedProxies": ["127.0.0.1"]}},
             "cdn": {"clients": {"trustedProxies": ["127.0.0.1"], "forwardedField": "header:CDN-Client"}},
             "tls": {"tls": tls | {"clientCertificates": clients}},
             "tunnel": {"tls": tls | {"alpn": ["postgresql"]}, "forwardTo": self.backend},
@@ -249,6 +249,8 @@ def check_local_responses(gateway):
     check("an error page comes from a file", holds=gateway.curl("plain", "/") == f"{PAGE}app.test")
     statuses = [gateway.status("redirect", path) for path in ("/challenge", "/")]
     check("one route precedes the redirect", holds=statuses == [200, 308])
+    status = gateway.status("redirect", "/", "-H", "X-Forwarded-Proto: https")
+    check("a trusted proxy's client of HTTPS gets to the route", holds=status == 503)
 
 
 def main():

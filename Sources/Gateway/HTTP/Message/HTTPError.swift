@@ -54,6 +54,8 @@ public enum HTTPError: UInt8, Error, CaseIterable, Sendable {
     case trailerTooLarge
     case bodyTooLarge
     case misdirected
+    case untrustedScheme
+    case proxyWithoutTLS
 
     case invalidHTTP2Message
     case unexpectedHTTP2
@@ -85,7 +87,8 @@ public enum HTTPError: UInt8, Error, CaseIterable, Sendable {
             .contentLengthWithTransferEncoding, .transferEncodingInHTTP10, .invalidTransferEncoding, .chunkedNotLast,
             .invalidChunkSize, .chunkSizeOverflow, .invalidChunkExtension, .chunkExtensionTooLong, .invalidChunkEnd,
             .invalidTrailer, .invalidHTTP2Message, .unexpectedHTTP2, .webSocketNotAccepted, .ntlmOverHTTP2,
-            .invalidFastCGIRecord, .missingFastCGIHead, .refusedFastCGIRequest, .interimFastCGIResponse:
+            .invalidFastCGIRecord, .missingFastCGIHead, .refusedFastCGIRequest, .interimFastCGIResponse,
+            .untrustedScheme, .proxyWithoutTLS:
             400
         }
     }
@@ -149,6 +152,9 @@ public enum HTTPError: UInt8, Error, CaseIterable, Sendable {
         case .trailerTooLarge: "the trailer section is too large"
         case .bodyTooLarge: "the request body exceeds the size limit"
         case .misdirected: "this TLS connection cannot serve that host; open a new one"
+        case .untrustedScheme:
+            "a redirect to HTTPS would loop, because the proxy that reports HTTPS is not in clients.trustedProxies"
+        case .proxyWithoutTLS: "a redirect to HTTPS would loop; the proxy must connect to the HTTPS listener itself"
         }
     }
 
@@ -178,6 +184,7 @@ public enum HTTPError: UInt8, Error, CaseIterable, Sendable {
         case .invalidMaxForwards: "RFC 9110 7.6.2"
         case .bodyTooLarge: "RFC 9110 15.5.14"
         case .misdirected: "RFC 9110 15.5.20"
+        case .untrustedScheme, .proxyWithoutTLS: "RFC 9110 15.4"
         case .invalidHTTP2Message: "RFC 9113 8.1.1"
         case .unexpectedHTTP2: "RFC 9113 3.4"
         case .webSocketNotAccepted: "RFC 6455 4.1"

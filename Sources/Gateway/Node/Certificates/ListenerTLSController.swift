@@ -202,6 +202,7 @@ final class ListenerTLSController {
             name: listener.name, tlsServer: server, addedFields: listener.tls?.strictTransport?.headerLine ?? "",
             redirectPort: listener.redirectTarget.flatMap { ports[$0] } ?? 0,
             redirectedHosts: redirectedHosts(of: listener),
+            servesProxiedHTTPS: gateway?.servesProxiedHTTPS(on: listener) == true,
             proxyProtocolSources: listener.proxyProtocolSources,
             acceptsHTTP2: listener.supportsHTTP2 && listener.redirectTo == nil, forwardsTCP: listener.forwarding != nil,
             hasOwnAddresses: !listener.addresses.isEmpty,

@@ -29,6 +29,10 @@ struct ForwardedRequest {
         context.isHTTPS(parsed, fields)
     }
 
+    func reportedScheme(_ parsed: ParsedRequest, _ fields: borrowing HeaderFieldTable) -> ReportedScheme {
+        context.reportedScheme(parsed, fields)
+    }
+
     /// Returns a view of the header fields as the backend will receive them. It uses `scratch.head` and `scratch.lines`.
     func backendHeaders(_ parsed: ParsedRequest, _ scratch: borrowing HeadScratchBuffers) -> BackendRequestHeaders {
         let lines = scratch.lines
@@ -127,6 +131,17 @@ struct ForwardedRequest {
 }
 
 extension ForwardingContext {
+    func reportedScheme(_ parsed: ParsedRequest, _ fields: borrowing HeaderFieldTable) -> ReportedScheme {
+        if isHTTPS(parsed, fields) { return .https }
+        guard trustedField == nil else { return .http }
+        let (bytes, count): (UnsafeRawBufferPointer, Int) = (parsed.bytes, parsed.head.fieldCount)
+        if ClientAddressResolver.isHTTPS(bytes, fields, count: count, in: .xForwardedFor, trusted: trustedProxies) {
+            return .untrustedHTTPS
+        }
+        return ClientAddressResolver.isHTTPS(bytes, fields, count: count, in: .forwarded, trusted: trustedProxies)
+            ? .untrustedHTTPS : .http
+    }
+
     /// Whether the client used HTTPS, either to the gateway or to a trusted proxy in front of it.
     func isHTTPS(_ parsed: ParsedRequest, _ fields: borrowing HeaderFieldTable) -> Bool {
         guard scheme == .http, let trustedField else { return scheme == .https }

@@ -11,6 +11,8 @@ package struct RoutesOfFile: Equatable, Sendable {
     package private(set) var fileRoots: [String: Set<String>] = [:]
     /// The groups in the routes' `consumers`, as `group:NAME`.
     private(set) var groups: Set<String> = []
+    /// The distinct values of the routes' `listeners`.
+    private(set) var listenerLists: Set<[String]> = []
     package private(set) var usesCache = false
     package private(set) var usesBuffering = false
     package private(set) var usesClientCertificates = false
@@ -28,6 +30,7 @@ package struct RoutesOfFile: Equatable, Sendable {
                     files.followsLinks ? [] : files.fallback.map { [$0] } ?? [])
             }
             groups.formUnion(ConsumerSelector.assertableGroups(among: route.behavior.accessLists.flatMap(\.consumers)))
+            if !route.listeners.isEmpty { listenerLists.insert(route.listeners) }
             hidesQueries = hidesQueries || !route.hiddenQuery.isEmpty
             usesCache = usesCache || route.behavior.cache != nil
             usesBuffering = usesBuffering || route.behavior.buffering.isRequested

@@ -238,8 +238,14 @@ struct RequestRoutingExplainer: RequestStepRunner {
         case .checks:
             let checks = RequestChecks(
                 plan, gatewayBodyLimit: configuration.clients.limits.bodyBytes,
-                redirect: ListenerRedirect(port: subject.redirectPort))
-            let result = checks.check(parsed, isMisdirected: !explainHandshake(subject), lines: lines)
+                redirect: ListenerRedirect(
+                    port: subject.redirectPort,
+                    servesProxiedHTTPS: configuration.servesProxiedHTTPS(on: subject.listener)))
+            let scheme: ReportedScheme = headers.context.reportedScheme(parsed, request.fields)
+            let result = checks.check(parsed, isMisdirected: !explainHandshake(subject), lines: lines) { scheme }
+            if result.isNext, subject.redirectPort != 0, scheme == .https {
+                record("checks", "not redirected, because a trusted proxy reports HTTPS")
+            }
             if result.localResponse == .malformedRequest(.bodyTooLarge) {
                 recordBodyLimit(plan.pointee.maxBodyBytes)
             } else if let response = result.localResponse {

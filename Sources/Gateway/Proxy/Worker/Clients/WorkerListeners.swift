@@ -93,18 +93,15 @@ struct WorkerListeners {
         return configured.first { $0.nameHash == nameHash } ?? ofSocket
     }
 
-    /// - Parameter isHTTPS: Whether a trusted proxy says that its client used HTTPS.
     @inline(__always)
-    func redirect(
-        of client: UnsafeMutablePointer<ClientConnection>, _ parsed: ParsedRequest, isHTTPS: () -> Bool
-    ) -> ListenerRedirect {
+    func redirect(of client: UnsafeMutablePointer<ClientConnection>, _ parsed: ParsedRequest) -> ListenerRedirect {
         guard client.pointee.redirectPort != 0 else { return .none }
         let current: ListenerSettings = settings(of: client)
         // The last request on a removed listener must not escape its redirect.
         guard current.nameHash == client.pointee.listenerNameHash else {
             return ListenerRedirect(port: client.pointee.redirectPort)
         }
-        return current.redirect(for: parsed.bytes.bytes(in: parsed.head.host), isHTTPS: isHTTPS)
+        return current.redirect(for: parsed.bytes.bytes(in: parsed.head.host))
     }
 
     mutating func close(_ listener: ListenerID) {

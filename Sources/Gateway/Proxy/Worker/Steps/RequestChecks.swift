@@ -7,6 +7,15 @@ struct ListenerRedirect {
     var port: UInt16
     /// Browsers keep a 308 for good, so they would not come back after HTTPS is turned off again.
     var isCacheable: Bool = true
+    /// See `GatewayConfiguration.servesProxiedHTTPS`.
+    var servesProxiedHTTPS: Bool = false
+}
+
+/// The scheme that a client used, as far as its connection and its forwarding fields tell.
+enum ReportedScheme {
+    case http, https
+    /// A peer that is not a trusted proxy says that its client used HTTPS.
+    case untrustedHTTPS
 }
 
 /// The rules that hold on every route: the body limit, the hosts that a connection may serve, encoded dot segments, the
@@ -23,7 +32,9 @@ struct RequestChecks {
     }
 
     @inline(__always)
-    func check(_ parsed: ParsedRequest, isMisdirected: Bool, lines: @autoclosure () -> HeadWriter) -> StepResult {
+    func check(
+        _ parsed: ParsedRequest, isMisdirected: Bool, lines: @autoclosure () -> HeadWriter, scheme: () -> ReportedScheme
+    ) -> StepResult {
         if case .length(let count) = parsed.head.traits.framing, count > plan?.pointee.maxBodyBytes ?? gatewayBodyLimit
         {
             return .respond(.invalidRequest(.bodyTooLarge))
@@ -33,7 +44,12 @@ struct RequestChecks {
             return .respond(.invalidRequest(.invalidPath))
         }
         if redirect.port != 0, plan?.pointee.features.contains(.bypassesListenerRedirect) != true {
-            return redirectToHTTPS(parsed, lines())
+            // A proxy that has terminated TLS would bring the redirected request here again.
+            switch scheme() {
+            case .http: return redirectToHTTPS(parsed, lines())
+            case .untrustedHTTPS: return .respond(.invalidRequest(.untrustedScheme))
+            case .https: if !redirect.servesProxiedHTTPS { return .respond(.invalidRequest(.proxyWithoutTLS)) }
+            }
         }
         return parsed.head.maxForwards == 0 ? .respond(with: .maxForwardsReached) : .next
     }

@@ -13,9 +13,11 @@ extension Worker: RequestStepRunner where E: ~Copyable {
             let client = clients[request.pointee.client]
             let checks = RequestChecks(
                 request.pointee.plan, gatewayBodyLimit: tables.current.pointee.clients.maxBodyBytes,
-                redirect: listeners.redirect(of: client, parsed) { forwarded(parsed, request).isHTTPS(parsed, fields) })
+                redirect: listeners.redirect(of: client, parsed))
             let isMisdirected = client.pointee.isSecure && isMisdirected(parsed, request)
-            return checks.check(parsed, isMisdirected: isMisdirected, lines: scratch.responseLines)
+            return checks.check(parsed, isMisdirected: isMisdirected, lines: scratch.responseLines) {
+                forwarded(parsed, request).reportedScheme(parsed, fields)
+            }
         case .addresses(let rules): return rules.pointee.check(request.pointee.clientAddress)
         case .clientSubjects(let rules): return rules.pointee.check(engine.identity(request.pointee.client))
         case .rateLimits(let limits, let end): return applyRateLimits(limits, upTo: end, parsed, request)

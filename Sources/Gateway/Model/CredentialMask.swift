@@ -1,3 +1,4 @@
+import Glibc
 import HTTP
 
 /// Hides the values of parameters, headers and cookies whose names suggest a credential.
@@ -70,10 +71,50 @@ package enum CredentialMask {
         return segments.joined(separator: "/")
     }
 
+    /// Overwrites the values that `path` and `query` would mask, in a URL or a request line. This does not allocate.
+    package static func overwrite(inURL url: UnsafeMutableRawBufferPointer) {
+        guard let base = url.baseAddress, memchr(base, Int32(equals), url.count) != nil else { return }
+        var (start, isQuery): (Int?, Bool) = (nil, false)
+        for index in 0...url.count {
+            let byte: UInt8 = index < url.count ? url[index] : .space
+            let startsParameter: Bool = isQuery ? byte == ampersand : byte == .semicolon || byte == .questionMark
+            guard startsParameter || byte == .space || !isQuery && byte == .slash else { continue }
+            if let start, let value = secretStart(in: UnsafeRawBufferPointer(rebasing: url[start..<index])) {
+                for position in start + value..<index { url[position] = UInt8(ascii: "*") }
+            }
+            isQuery = isQuery || byte == .questionMark
+            start = startsParameter || isQuery ? index + 1 : nil
+        }
+    }
+
+    private static var equals: UInt8 { UInt8(ascii: "=") }
+    private static var ampersand: UInt8 { UInt8(ascii: "&") }
+
     private static func parameter(_ text: String) -> String {
-        // A value can hold further parameters, as a URL to return to does, so all that precedes the last one counts.
-        let names = split(PercentEncoding.decode(text) ?? text, at: "=").dropLast().joined(separator: "=")
-        return suggestsCredential(names) ? "\(split(text, at: "=")[0])=***" : text
+        Array(text.utf8).withUnsafeBytes { bytes in
+            secretStart(in: bytes).map { String(decoding: bytes[..<$0], as: UTF8.self) + "***" } ?? text
+        }
+    }
+
+    /// Returns where a parameter's value starts, or nil if it need not be masked. A value can hold further parameters, as
+    /// a URL to return to does, so all that precedes the last equals sign counts, with escapes decoded.
+    private static func secretStart(in parameter: UnsafeRawBufferPointer) -> Int? {
+        guard let nameEnd = parameter.firstIndex(of: equals) else { return nil }
+        let last: Int = (nameEnd..<parameter.count).last { decodedByte(at: $0, of: parameter).0 == equals } ?? nameEnd
+        var (index, window): (Int, UInt64) = (0, 0)
+        while index < last {
+            let (byte, length): (UInt8, Int) = decodedByte(at: index, of: parameter)
+            (index, window) = (index + length, shift(window, byte))
+            if endsWithWord(window) { return nameEnd + 1 }
+        }
+        return nil
+    }
+
+    private static func decodedByte(at index: Int, of text: UnsafeRawBufferPointer) -> (UInt8, length: Int) {
+        guard text[index] == .percent, index + 2 < text.count, let high = text[index + 1].hexadecimalValue,
+            let low = text[index + 2].hexadecimalValue
+        else { return (text[index], 1) }
+        return (high << 4 | low, 3)
     }
 
     private static func split(_ text: String, at separator: Unicode.Scalar) -> [String] {

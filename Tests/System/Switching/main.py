@@ -228,15 +228,15 @@ def check_secrets(gateway):
     (gateway.folder / "secret").write_text("hunter2")
     gateway.cluster.check_output("secrets", "set", "origin", "--file", "secret")
     gateway.apply(
-        {"path": "/", "match": {"headers": {"X-Key": "${secret:origin}"}}, "accessLog": {"hideQuery": ["token"]}},
+        {"path": "/", "match": {"headers": {"X-Key": "${secret:origin}"}}, "accessLog": {"hideQuery": ["pin"]}},
         {"path": "/", "respond": {"status": 403}},
     )
     statuses = [gateway.status("plain", "/", "-H", f"X-Key: {key}") for key in ("hunter2", "hunter", "hunter2hunter2")]
     check("only the secret matches", holds=statuses == [200, 403, 403])
-    gateway.curl("plain", "/?token=abcd", "-H", "Content-Length: x")
-    gateway.curl("plain", "/?%74oken=abcd&mytoken=shown", "-H", "X-Key: hunter2", "-e", "http://app.test/?token=abcd")
+    gateway.curl("plain", "/?pin=abcd", "-H", "Content-Length: x")
+    gateway.curl("plain", "/?%70in=abcd&mypin=shown", "-H", "X-Key: hunter2", "-e", "http://app.test/?pin=abcd")
     log = wait_for("a log line", lambda: "shown" in (text := (gateway.folder / "access.out").read_text()) and text)
-    check("the log masks the parameter", holds="abcd" not in log and log.count("oken=****") == 2)
+    check("the log masks the parameter", holds="abcd" not in log and log.count("in=****") == 2)
     public = log + gateway.cluster.get(1, "/metrics").decode() + gateway.cluster.run("routes", "list")[1]
     check("nothing shows the secret", holds="hunter2" not in public)
 

@@ -76,6 +76,7 @@ struct AccessLogEntry {
         case .http2: append(" HTTP/2.0")
         }
         requestLine = start..<end
+        maskCredentials(in: requestLine)
         if captures.contains(.host) {
             host = appendText(head.authority.range, of: source, format, AccessLogEntry.hostLimit)
         }
@@ -114,6 +115,11 @@ struct AccessLogEntry {
     mutating func captureMalformed(_ source: UnsafeRawBufferPointer, _ format: AccessLogFormat) {
         let count = source.firstIndex { $0 == .carriageReturn || $0 == .lineFeed } ?? source.count
         requestLine = appendText(0..<count, of: source, format, AccessLogEntry.lineLimit)
+        maskCredentials(in: requestLine)
+    }
+
+    private func maskCredentials(in url: Range<Int>) {
+        CredentialMask.overwrite(inURL: UnsafeMutableRawBufferPointer(mutating: text(url)))
     }
 
     private mutating func captureRefererAndUserAgent(
@@ -126,6 +132,7 @@ struct AccessLogEntry {
             if field.known != .unknown { continue }
             if referer.isEmpty, ByteScanner.matches(bytes, field.name, "referer") {
                 referer = appendText(field.value.range, of: source, format, AccessLogEntry.fieldLimit)
+                maskCredentials(in: referer)
             } else if userAgent.isEmpty, ByteScanner.matches(bytes, field.name, "user-agent") {
                 userAgent = appendText(field.value.range, of: source, format, AccessLogEntry.fieldLimit)
             }

@@ -378,4 +378,21 @@ import Testing
         let gateway = try TestGateway([], options: options)
         #expect(gateway.wait { gateway.pool.accessLogFailure?.code == ENOENT })
     }
+
+    @Test(arguments: [AccessLogFormat.combined, .json])
+    func credentialsInURLsAreMasked(format: AccessLogFormat) throws {
+        let (log, backend) = (try TestLog(format), try TestBackend(named: "one"))
+        let gateway = try TestGateway([backend.address], options: log.options)
+        let target: String = "/key/a;v=2;jsessionid=abc/b?access_token=abcd&q=keyboard&%74oken=a&next=/x%3Fcode%3D1&all"
+        let masked: String = "/key/a;v=2;jsessionid=***/b?access_token=****&q=keyboard&%74oken=*&next=*************&all"
+        let client = try gateway.connect()
+        #expect(try client.get(target, fields: "Referer: https://a.test/?a=1&Sig=xy\r\n").status == 200)
+        #expect(backend.requests.last?.startLine == "GET \(target) HTTP/1.1")
+        try client.send("GET /?api_key=abc HTTP/1.1\r\n\r\n")
+        #expect(try client.readMessage().status == 400)
+        let lines: [String] = try log.lines(2, gateway)
+        #expect(lines.first?.contains("GET \(masked) HTTP/1.1") == true)
+        #expect(lines.first?.contains("\"https://a.test/?a=1&Sig=**\"") == true)
+        #expect(lines.last?.contains("GET /?api_key=*** HTTP/1.1") == true)
+    }
 }

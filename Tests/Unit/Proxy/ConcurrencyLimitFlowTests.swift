@@ -44,7 +44,7 @@ import Testing
         #expect(queue == UpstreamQueueStatus(upstream: "main", waiting: 1, isUpstreamFull: limits.requests != nil))
         let refused = try gateway.connect().get()
         #expect(refused.status == 503 && refused["retry-after"] == "1")
-        #expect(refused.text.contains("too many requests wait already: upstream main"))
+        #expect(refused.text.contains("too many requests wait already") && !refused.text.contains("main"))
         backend.release()
         for client in clients { #expect(try client.readMessage().text == "ok") }
         #expect(gateway.stats.refused == 1 && gateway.stats.queued == 0)

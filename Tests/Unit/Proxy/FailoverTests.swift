@@ -41,7 +41,7 @@ import Testing
         try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 5\r\n\r\nhello")
         let response = try client.readMessage()
         #expect(response.status == 502)
-        #expect(response.text.contains("upstream main"))
+        #expect(response.text.contains("without a response") && !response.text.contains("main"))
         #expect(alive.requests.isEmpty)
         // The client's connection remains usable.
         #expect(try client.get().text == "alive")
@@ -82,7 +82,7 @@ import Testing
         let client = try gateway.connect()
         let response = try client.get()
         #expect(response.status == 503)
-        #expect(response.text.contains("upstream main: 2 of 2 backends down"))
+        #expect(response.text.contains("no backend is available") && !response.text.contains("main"))
         #expect(try client.get().status == 503)
     }
 

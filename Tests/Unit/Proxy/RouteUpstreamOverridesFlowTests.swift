@@ -37,7 +37,7 @@ import Testing
         try defaultRouteClient.send(TestSocket.get)
         #expect(gateway.wait { slow.requests.count == 1 })
         let response = try gateway.connect().get("/own")
-        #expect(response.status == 504 && response.text.contains(reason) && response.text.contains("upstream main"))
+        #expect(response.status == 504 && response.text.contains(reason) && !response.text.contains("main"))
         slow.release()
         #expect(try defaultRouteClient.readMessage().text == "late")
     }

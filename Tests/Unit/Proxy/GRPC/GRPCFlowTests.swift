@@ -38,7 +38,7 @@ import Testing
         let response = try harness.request("/", method: "POST", fields: Self.fields)
         #expect(response["grpc-status"] == "14" && response.body.isEmpty)
         #expect(
-            response["grpc-message"] == "the backend closed the connection without a response: upstream gone")
+            response["grpc-message"] == "the backend closed the connection without a response")
     }
 
     @Test func grpcTimeoutEndsTheCall() throws {

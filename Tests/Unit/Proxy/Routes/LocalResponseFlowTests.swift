@@ -151,7 +151,7 @@ import Testing
         let response = try harness.request("/", fields: ["Accept: application/json"])
         #expect(response.status == 502 && response["Content-Type"] == "application/problem+json")
         let id = try #require(gone.requests.first?["X-Request-Id"])
-        #expect(response.text.contains("upstream gone") && response.text.hasSuffix(",\"requestId\":\"\(id)\"}\n"))
+        #expect(response.text.hasSuffix("without a response\",\"requestId\":\"\(id)\"}\n"))
     }
 
     /// A backend that closes each connection without responding.

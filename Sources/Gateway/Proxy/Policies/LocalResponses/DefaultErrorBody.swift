@@ -1,30 +1,14 @@
 import HTTP
 
-/// The built-in body of an error response from the gateway: the status and a one-line reason.
+/// The built-in body of an error response from the gateway: the status and a one-line reason. Anyone can get it, so it
+/// names no upstream. Operators find that by the request ID.
 struct DefaultErrorBody {
-    /// The detail text in a built-in error response is truncated to this many bytes.
-    private static let maxDetailBytes = 512
-
     let status: UInt16
     let reason: StaticString
-    /// Optional UTF-8 text that follows the reason in a built-in error response, such as the upstream's name or a
-    /// number of backends.
-    let detail: UnsafeRawBufferPointer
     /// The ID under which the request appears in the logs, or empty if it has none.
     let requestID: UnsafeRawBufferPointer
     /// HTML that ends the page.
     let links: UnsafeRawBufferPointer
-
-    init(
-        status: UInt16, reason: StaticString, detail: UnsafeRawBufferPointer = .empty,
-        requestID: UnsafeRawBufferPointer = .empty, links: UnsafeRawBufferPointer = .empty
-    ) {
-        self.links = links
-        self.requestID = requestID
-        self.status = status
-        self.reason = reason
-        self.detail = UnsafeRawBufferPointer(rebasing: detail.prefix(DefaultErrorBody.maxDetailBytes))
-    }
 
     static func contentType(_ format: LocalResponseFormat) -> StaticString {
         switch format {
@@ -40,7 +24,7 @@ struct DefaultErrorBody {
         case .text:
             writeStatus(&output)
             output.write(": ")
-            writeReason(.plain, &output)
+            output.write(reason.buffer, as: .plain)
             if !requestID.isEmpty {
                 output.write(" (request ")
                 output.write(requestID, as: .plain)
@@ -53,7 +37,7 @@ struct DefaultErrorBody {
             output.write("</title>\n<h1>")
             writeStatus(&output)
             output.write("</h1>\n<p>")
-            writeReason(.html, &output)
+            output.write(reason.buffer, as: .html)
             output.write("</p>")
             output.write(links)
             if !requestID.isEmpty {
@@ -69,13 +53,13 @@ struct DefaultErrorBody {
             output.write("\",\"status\":")
             output.write(decimal: UInt64(status))
             output.write(",\"detail\":\"")
-            writeReason(.json, &output)
+            output.write(reason.buffer, as: .json)
             if !requestID.isEmpty {
                 output.write("\",\"requestId\":\"")
                 output.write(requestID, as: .json)
             }
             output.write("\"}\n")
-        case .grpc: writeReason(.grpcMessage, &output)
+        case .grpc: output.write(reason.buffer, as: .grpcMessage)
         }
     }
 
@@ -83,12 +67,5 @@ struct DefaultErrorBody {
         output.write(decimal: UInt64(status))
         output.write(.space)
         output.write(ReasonPhrase.of(status))
-    }
-
-    private func writeReason(_ escaping: EscapingContext, _ output: inout HeadWriter) {
-        output.write(reason)
-        if detail.isEmpty { return }
-        output.write(": ")
-        output.write(detail, as: escaping)
     }
 }

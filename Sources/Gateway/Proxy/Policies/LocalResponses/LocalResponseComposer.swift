@@ -118,28 +118,10 @@ struct LocalResponseComposer {
     private func writeErrorText(
         of localResponse: LocalResponse, as format: LocalResponseFormat, to output: inout HeadWriter
     ) {
-        var detail = errorDetail(localResponse)
-        detail.withUTF8 {
-            DefaultErrorBody(
-                status: localResponse.status, reason: localResponse.reason, detail: UnsafeRawBufferPointer($0),
-                requestID: request.pointee.history.requestID,
-                links: request.pointee.steps.authentication.signInLinks.bytes
-            ).write(as: format, to: &output)
-        }
-    }
-
-    /// Returns the detail text of an error response. It names the upstream if that caused the error, and is empty
-    /// otherwise. An upstream that a route gives by its address has no name that clients may see.
-    private func errorDetail(_ localResponse: LocalResponse) -> String {
-        guard localResponse.isBackendFailure, let upstream = request.pointee.upstream else { return "" }
-        let name = request.pointee.attempts.upstreamName
-        if name.utf8.contains(.colon) { return "" }
-        guard localResponse == .noBackend else { return "upstream \(name)" }
-        let (total, usable) = (upstream.pointee.backends.count, upstream.pointee.backends.count(where: \.isUsable))
-        let failing = usable - upstream.pointee.usableCount
-        return failing > 0
-            ? "upstream \(name): \(failing) of \(total) backends failed their last requests"
-            : "upstream \(name): \(total - usable) of \(total) backends down or disabled"
+        DefaultErrorBody(
+            status: localResponse.status, reason: localResponse.reason, requestID: request.pointee.history.requestID,
+            links: request.pointee.steps.authentication.signInLinks.bytes
+        ).write(as: format, to: &output)
     }
 }
 

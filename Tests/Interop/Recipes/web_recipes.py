@@ -12,6 +12,11 @@ const {readable, writable} = new TransformStream(), writer = writable.getWriter(
 window.report = value => writer.write(value);
 window.next = async () => (await reader.read()).value;
 """
+# Angular and axios copy this cookie into this header.
+POST_WITH_TOKEN = """
+const token = document.cookie.match(/XSRF-TOKEN=(\\w+)/)?.[1] ?? '';
+return fetch(arguments[0], {method: 'POST', headers: {'X-XSRF-TOKEN': token}}).then(response => response.status);
+"""
 OPEN_SOCKET = """
 window.socket = new WebSocket(location.origin.replace('http', 'ws') + '/socket', ['other', 'chat']);
 socket.binaryType = 'arraybuffer';
@@ -60,6 +65,8 @@ def single_page_application(site, browser):
         browser.call("POST", "/refresh")
         page = [shown(), *browser.run("return [location.pathname, typeof next]")]
         expect("a deep link is reloaded", page, ["User 7", "/users/7", "undefined"])
+        statuses = [browser.run(POST_WITH_TOKEN, f"/api/{name}") for name in ("login", "orders", "logout", "orders")]
+        expect("the page can POST with its CSRF cookie until it signs out", statuses, [200, 201, 200, 401])
 
         for path, wanted in {
             "/users/7": (200, "no-cache"),

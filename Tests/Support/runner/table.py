@@ -175,7 +175,7 @@ SYSTEM = [
     ),
     system(
         "browser",
-        "; ".join(python(f"System/Browser/{name}.py") for name in ("main", "sign_in", "mutual_tls")),
+        "; ".join(python(f"System/Browser/{name}.py") for name in ("main", "sign_in", "mutual_tls", "cross_site")),
         requires=[*CHROMIUM, Requirement("certutil", "setup-test"), Requirement("curl", "setup-test")],
         cores=0.5,
     ),

@@ -1,6 +1,7 @@
 """A JSON API, a WebSocket that echoes and an event stream, on the port that the argument names."""
 
 import asyncio
+import secrets
 import sys
 
 from aiohttp import WSMsgType, web
@@ -17,6 +18,28 @@ async def home(_request):
 @routes.get("/users/{id}")
 async def user(request):
     return web.json_response({"name": f"User {request.match_info['id']}"})
+
+
+@routes.post("/login")
+async def log_in(_request):
+    response = web.Response()
+    response.set_cookie("session", "anna", httponly=True)
+    response.set_cookie("XSRF-TOKEN", secrets.token_hex())
+    return response
+
+
+@routes.post("/orders")
+async def order(request):
+    if "session" not in request.cookies:
+        return web.Response(status=401)
+    return web.Response(status=201 if request.headers.get("X-XSRF-TOKEN") == request.cookies["XSRF-TOKEN"] else 403)
+
+
+@routes.post("/logout")
+async def log_out(_request):
+    response = web.Response()
+    response.del_cookie("session")
+    return response
 
 
 @routes.get("/socket")

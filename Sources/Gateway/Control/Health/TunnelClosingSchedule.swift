@@ -80,7 +80,8 @@ package struct TunnelClosingSchedule: Sendable {
                 let followsLocal = availability.locality.isLocal(address) || !hasQuorum && previous[key] != nil
                 let isDown =
                     followsLocal ? local[key]?.status == .down : hasQuorum && record.agreedVerdict.status == .down
-                let isReplaced = inUse != nil && inUse != address && record.mode != .draining
+                // A drained primary counts too, or its clients would keep writing to it beside its successor.
+                let isReplaced = inUse != nil && inUse != address
                 if inUse != nil, record.mode == .draining || wasDrained.contains(address) && cutoffs[key] == nil {
                     drained[upstream.name, default: []].insert(address)
                 }

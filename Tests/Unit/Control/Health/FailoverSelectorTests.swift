@@ -109,9 +109,13 @@ private struct Node {
     }
 
     @Test mutating func closesARemovedBackendThatWasDrainedBeforeThisProcessSawItSelected() throws {
+        let settings = Node.failover + ", closeConnectionsAfter: '30s'"
+        node = try Node(settings)
+        node.report(up, on: 1, 2, 3)
         node.set(.draining, of: 3)
+        try node.configure(settings, backends: "'10.0.0.1:5432', '10.0.0.2:5432'")
         #expect(!node.closes(3))
-        try node.configure(Node.failover, backends: "'10.0.0.1:5432', '10.0.0.2:5432'")
+        node.settle(after: .seconds(30))
         #expect(node.closes(3))
     }
 
@@ -219,9 +223,30 @@ private struct Node {
         #expect(node.state.apply(.selectBackend(.automatic([late], at: time))) == .unchanged)
     }
 
-    @Test mutating func drainedBackendKeepsItsTunnelsUntilItIsDisabled() {
+    @Test mutating func drainedPrimaryKeepsItsTunnelsOnlyUntilItIsReplaced() {
+        node.report(down, on: 2, 3)
         node.set(.draining, of: 1)
+        #expect(node.usable == [] && !node.closes(1))
+        node.report(up, on: 2)
+        #expect(node.usable == [key(2)] && node.closes(1) && node.cutoff(1).includesWebSockets)
+    }
+
+    @Test(arguments: [("'30s'", true), ("'never'", false)])
+    func drainedPrimaryKeepsItsTunnelsAsLongAsTheFileSays(delay: String, isClosed: Bool) throws {
+        var node = try Node(Node.failover + ", closeConnectionsAfter: \(delay)")
+        node.report(up, on: 1, 2, 3)
+        node.set(.draining, of: 1)
+        node.settle(after: .seconds(29))
         #expect(node.usable == [key(2)] && !node.closes(1))
+        node.settle(after: .seconds(1))
+        #expect(node.closes(1) == isClosed)
+    }
+
+    @Test func drainedBackendOfABalancedUpstreamKeepsItsTunnelsUntilItIsDisabled() throws {
+        var node = try Node("")
+        node.report(up, on: 1, 2, 3)
+        node.set(.draining, of: 1)
+        #expect(node.usable == [key(2), key(3)] && !node.closes(1))
         node.set(.disabled, of: 1)
         #expect(node.closes(1))
     }

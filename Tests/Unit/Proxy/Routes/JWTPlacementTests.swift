@@ -43,6 +43,38 @@ import Testing
         #expect(backend.requests.last?.all("Authorization") == (forwards ? ["Bearer \(token)"] : []))
     }
 
+    @Test(arguments: [
+        ("POST", "Sec-Fetch-Site: cross-site\r\nOrigin: https://other.test", 401),
+        ("DELETE", "Sec-Fetch-Site: cross-site", 401), ("POST", "Origin: http://other.test", 401),
+        ("POST", "Origin: null", 401), ("POST", "Origin: http://shop.test.other.test", 401),
+        ("POST", "Origin: http://myshop.test", 401),
+        ("GET", "Origin: https://other.test\r\nConnection: Upgrade\r\nUpgrade: websocket", 401),
+        ("GET", "Origin: https://www.shop.test\r\nConnection: Upgrade\r\nUpgrade: websocket", 200),
+        ("GET", "Sec-Fetch-Site: cross-site\r\nOrigin: https://other.test", 200),
+        ("POST", "Sec-Fetch-Site: same-origin\r\nOrigin: null", 200), ("POST", "Sec-Fetch-Site: same-site", 200),
+        ("POST", "Origin: http://Shop.test:3000", 200), ("POST", "User-Agent: curl", 200),
+    ])
+    func otherSitesCannotActWithTheCookie(method: String, fields: String, status: Int) throws {
+        let gateway = try TestGateway(configuration { $0.tokenCookie = "t" })
+        #expect(try send(method, "Cookie: t=\(token)\r\n\(fields)", to: gateway) == status)
+        #expect(try send(method, "Authorization: Bearer \(token)\r\n\(fields)", to: gateway) == 200)
+    }
+
+    @Test(arguments: [("partner", true, 200), ("partner", false, 401), ("other", true, 401)])
+    func corsLetsAnotherSiteUseTheCookie(site: String, credentials: Bool, status: Int) throws {
+        var configuration = configuration { $0.tokenCookie = "t" }
+        configuration.routes[0].behavior.cors = CORSPolicy(
+            origins: .only([.exact("https://partner.test")]), credentials: credentials)
+        let fields = "Cookie: t=\(token)\r\nSec-Fetch-Site: cross-site\r\nOrigin: https://\(site).test"
+        #expect(try send("POST", fields, to: TestGateway(configuration)) == status)
+    }
+
+    private func send(_ method: String, _ fields: String, to gateway: TestGateway) throws -> Int {
+        let client = try gateway.connect()
+        try client.send("\(method) / HTTP/1.1\r\nHost: api.shop.test\r\n\(fields)\r\n\r\n")
+        return try client.readMessage().status
+    }
+
     @Test(arguments: [true, false]) func unverifiedTokenDoesNotEvadeARateLimit(forwards: Bool) throws {
         var configuration = configuration { $0.forwardsToken = forwards }
         configuration.rateLimits = [

@@ -74,7 +74,7 @@ struct RouteAuthRules {
         customKeyFields = arena.copy(headers.map { arena.copy($0) })
         customKeyFieldHashes = arena.copy(headers.map { name in StableHash.hash(name.lowercased()) })
         providerNames = arena.copy(routeProviders.map { provider in arena.copy(provider.name) })
-        tokens = RouteTokenRules(routeProviders, issuers, in: arena)
+        tokens = RouteTokenRules(routeProviders, issuers, cors: behavior.cors, in: arena)
         let cookies = routeProviders.flatMap(\.credentialCookies)
         embeddedCredentials = EmbeddedCredentials(
             cookies: cookies.isEmpty || signIn != nil ? cookies : cookies + providers.signInCookies,

@@ -65,7 +65,7 @@ struct CompiledCORSPolicy {
             ], in: arena)
     }
 
-    private func allows(_ origin: UnsafeRawBufferPointer) -> Bool {
+    func allows(_ origin: UnsafeRawBufferPointer) -> Bool {
         guard let origins else { return true }
         return origins.contains { $0.matches(origin) }
     }

@@ -12,6 +12,7 @@ struct RouteTokenRules {
         /// The name of the cookie or query parameter with an equals sign, or empty if there is none.
         fileprivate let cookie: UnsafeRawBufferPointer
         fileprivate let parameter: UnsafeRawBufferPointer
+        fileprivate let crossSiteRule: CrossSiteCookieRule
         let forwardsToken: Bool
         /// The `WWW-Authenticate` line for a token that lacks a scope (RFC 6750 section 3.1).
         let scopeChallenge: UnsafeRawBufferPointer
@@ -25,14 +26,15 @@ struct RouteTokenRules {
             {
                 return token
             }
-            return cookie.isEmpty ? nil : head.cookie(after: cookie, in: source, fields)?.withoutQuotes
+            guard !cookie.isEmpty, crossSiteRule.admits(head, source, fields) else { return nil }
+            return head.cookie(after: cookie, in: source, fields)?.withoutQuotes
         }
     }
 
     let providers: UnsafeBufferPointer<Provider>
     let forwardsAnyToken: Bool
 
-    init(_ routeProviders: [AuthProvider], _ issuers: [String: JWTIssuer], in arena: MemoryArena) {
+    init(_ routeProviders: [AuthProvider], _ issuers: [String: JWTIssuer], cors: CORSPolicy?, in arena: MemoryArena) {
         providers = arena.copy(
             routeProviders.compactMap { provider -> Provider? in
                 guard case .jwt(let settings) = provider.kind else { return nil }
@@ -41,6 +43,7 @@ struct RouteTokenRules {
                     issuer: issuer.map { Unmanaged.passUnretained($0) }, epoch: issuer?.epoch,
                     cookie: arena.copy(settings.tokenCookie.map { "\($0)=" } ?? ""),
                     parameter: arena.copy(settings.tokenQuery.map { "\($0)=" } ?? ""),
+                    crossSiteRule: CrossSiteCookieRule(settings.tokenCookie == nil ? nil : cors, in: arena),
                     forwardsToken: settings.forwardsToken, scopeChallenge: arena.copy(settings.scopeChallenge))
             })
         forwardsAnyToken = providers.contains(where: \.forwardsToken)

@@ -27,6 +27,9 @@ extension GatewayConfiguration {
         if isAmong(behavior.foreignIdentityHeaders(of: authProviders)) {
             return "only an auth provider may set that header; add it to requestHeaders.keep"
         }
+        if lacksKeep(for: name, in: behavior) {
+            return "a trusted proxy may relay that header from its clients; add it to requestHeaders.keep"
+        }
         let trustsProxies = trustsProxies(with: .xForwardedFor)
         guard KnownField.named(name) == .proxyAsserted, ProxyAssertedField.needsTrustedProxy(name), !trustsProxies
         else { return nil }

@@ -50,7 +50,8 @@ struct RequiredPolicies {
             if let removals { member.value = member.value.setting("remove", to: removals.content) }
             return member
         }
-        let applicable: [JSON5Member] = settings.filter { RouteInheritance.applies($0.key, to: route) }.map { setting in
+        let applicable: [JSON5Member] = settings.compactMap { RouteInheritance.applicablePart(of: $0, to: route) }.map {
+            setting in
             guard let own = members.first(where: { $0.key == setting.key })?.value else { return setting }
             var combined: JSON5Member = setting
             combined.value = Self.keepingProtections(of: own, in: setting, &reader)

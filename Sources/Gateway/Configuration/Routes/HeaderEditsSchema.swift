@@ -44,10 +44,12 @@ extension Schema where Value == HeaderEdits {
     private static var maximumNames: Int { 64 }
 
     private static var keep: SchemaField<[String]> {
-        .optional(
-            "keep", .array(of: .headerName(isAllowed: HeaderEdits.isUsableForIdentity), count: 0...maximumNames),
-            default: [], parts: .allowed,
-            "Headers from claimHeaders or copyHeaders to accept from clients, unless this route's auth sets them."
+        let name: Schema<String> = Schema<String>.headerName(isAllowed: HeaderEdits.isEditableInRequests)
+            .requiring(.sixth) { !HeaderEdits.isUsableForIdentity($0) }
+        return .optional(
+            "keep", .array(of: name, count: 0...maximumNames), default: [], parts: .allowed,
+            "Identity headers to accept, unless this route's auth sets them: those of claimHeaders or copyHeaders from "
+                + "clients, and those such as X-Forwarded-User from trusted proxies."
         ).since(.third).example("[\"X-Tenant\"]")
     }
 
@@ -155,5 +157,13 @@ extension KnownField {
     static func named(_ name: String) -> KnownField {
         let bytes = Array(name.utf8)
         return classifyToken(bytes.span.bytes, HeadByteRange(offset: 0, count: bytes.count))
+    }
+}
+
+extension JSON5Value {
+    /// Whether this `requestHeaders` object has nothing but `keep`, which a route without a backend may have too.
+    var onlyKeepsHeaders: Bool {
+        guard case .object(let members) = content else { return false }
+        return members.map(\.key) == ["keep"]
     }
 }

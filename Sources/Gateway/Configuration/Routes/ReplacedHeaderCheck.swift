@@ -53,6 +53,11 @@ extension GatewayConfiguration {
                 "only authentication sets that header, at a later step",
                 "use consumers or {consumer}, or requestHeaders.keep if clients may choose the value")
         }
+        if lacksKeep(for: name, in: route.behavior) {
+            return finding(
+                "a trusted proxy may relay that header from its clients",
+                "add it to requestHeaders.keep if the proxy always sets or removes it")
+        }
         switch KnownField.named(name) {
         case .proxyAsserted:
             if isRequestID(name) || !ProxyAssertedField.needsTrustedProxy(name) || trustsProxies(with: .xForwardedFor) {
@@ -95,6 +100,13 @@ extension GatewayConfiguration {
         }
         guard isID, tracing.requestID == .create else { return nil }
         return ("sees a random ID", "set tracing.requestId to \"keep\"")
+    }
+
+    /// Whether a route removes this header although a trusted proxy sends it.
+    func lacksKeep(for name: String, in behavior: RouteBehavior) -> Bool {
+        KnownField.named(name) == .proxyAsserted && ProxyAssertedField.needsKeep(name)
+            && !behavior.requestHeaders.keeps(name) && !isRequestID(name)
+            && trustsProxies(with: .xForwardedFor)
     }
 
     private func isRequestID(_ name: String) -> Bool {

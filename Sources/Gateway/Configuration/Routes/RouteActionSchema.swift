@@ -81,7 +81,7 @@ enum RouteActionSchema {
 
     private static func rejectKeysUnusedByFiles(_ members: [String: JSON5Value], _ reader: inout SchemaReadingContext) {
         for key in InheritableRouteSettings.keysUnusedByFiles.sorted() {
-            guard let value = members[key] else { continue }
+            guard let value = members[key], key != "requestHeaders" || !value.onlyKeepsHeaders else { continue }
             let hint =
                 switch key {
                 case "cache": "remove it: small files are kept in memory anyway, and responseHeaders sets Cache-Control"
@@ -94,7 +94,7 @@ enum RouteActionSchema {
 
     private static func rejectBackendOnlyKeys(_ members: [String: JSON5Value], _ reader: inout SchemaReadingContext) {
         for key in InheritableRouteSettings.backendOnlyKeys.sorted() {
-            guard let value = members[key] else { continue }
+            guard let value = members[key], key != "requestHeaders" || !value.onlyKeepsHeaders else { continue }
             reader.inside(key: key) { $0.report(at: value.offset, "the route has no backend", "remove it") }
         }
     }

@@ -51,6 +51,10 @@ struct RouteInheritance {
 
     private func resolve(_ route: JSON5Value, _ reader: inout SchemaReadingContext) -> JSON5Value {
         guard case .object(let routeMembers) = route.content else { return route }
+        // Below level 6, a route without a backend cannot have the key at all.
+        if route.member("requestHeaders") != nil, !Self.applies("requestHeaders", to: route) {
+            reader.requireLevel(.sixth)
+        }
         var inherited: [JSON5Member] = []
         for (name, node) in policyNames(of: route) {
             guard let policy = policies[name], case .object(let members) = policy.content else { continue }
@@ -70,7 +74,7 @@ struct RouteInheritance {
         }
         .prefix { list in !list.listElements.isEmpty }
         if denyLists.count > 1 { reader.routes.inheritedDenyLists[route.offset] = Array(denyLists.dropFirst()) }
-        inherited = Self.merged(inherited, over: defaults).filter { Self.applies($0.key, to: route) }
+        inherited = Self.merged(inherited, over: defaults).compactMap { Self.applicablePart(of: $0, to: route) }
         if inherited.isEmpty, required == nil { return route }
         var members = Self.merged(routeMembers, over: inherited)
         if let required { members = required.enforce(on: members, of: route, &reader) }
@@ -92,7 +96,17 @@ struct RouteInheritance {
         }
     }
 
-    static func applies(_ key: String, to route: JSON5Value) -> Bool {
+    /// Returns what a route inherits of a setting. `requestHeaders.keep` counts even without a backend, because it decides
+    /// what conditions, placeholders and rate limits see.
+    static func applicablePart(of setting: JSON5Member, to route: JSON5Value) -> JSON5Member? {
+        if applies(setting.key, to: route) { return setting }
+        guard setting.key == "requestHeaders", let keep = setting.value.member("keep") else { return nil }
+        var part: JSON5Member = setting
+        part.value.content = .object([keep])
+        return part
+    }
+
+    private static func applies(_ key: String, to route: JSON5Value) -> Bool {
         if route.member("redirect") != nil || route.member("respond") != nil,
             InheritableRouteSettings.backendOnlyKeys.contains(key)
         {

@@ -42,6 +42,10 @@ struct RequestHeaderChange {
             guard let value, isClientsHost else { return forwardingHeader }
             return .statesHost(value)
         case .forwarded: return forwardingHeader
+        case .proxyAsserted where isCopy && ProxyAssertedField.needsKeep(name):
+            return .differs(
+                "backends get this header only from `clients.trustedProxies`, and only if `requestHeaders.keep` names it"
+            )
         case .proxyAsserted: return isCopy ? .keepsChain : ordinaryHeader
         case .unknown, .dropped: return isCopy ? .needless : ordinaryHeader
         case .upgrade where change == .remove:

@@ -56,7 +56,9 @@ public enum RequestHeadWriter {
         writeRequestLine(head, source, edits, &output)
         writeHost(head, source, context, edits, &output)
         HeaderFieldCopier.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) { field in
-            forwards(field, of: head, source, fields, context, trace)
+            forwards(field, of: head, source, fields, context, trace) {
+                edits.keptFields.contains { source.equalsIgnoringCase(field.name, $0) }
+            }
         }
         ForwardingFieldsWriter.write(head, of: source, fields, context, except: edits.replacedFields, to: &output)
         writeTraceAndSubject(trace, context, to: &output)
@@ -81,11 +83,13 @@ public enum RequestHeadWriter {
     }
 
     /// Returns whether a field of the client's request is copied to the backend unchanged.
+    ///
+    /// - Parameter isKept: Returns whether the route's `requestHeaders.keep` names the field.
     @inline(__always)
     public static func forwards(
         _ field: HeaderField, of head: RequestHead, _ source: UnsafeRawBufferPointer,
         _ fields: borrowing HeaderFieldTable,
-        _ context: ForwardingContext, _ trace: RequestTraceContext
+        _ context: ForwardingContext, _ trace: RequestTraceContext, isKept: () -> Bool
     ) -> Bool {
         switch field.known {
         case .host: return !head.replacesHost
@@ -103,6 +107,7 @@ public enum RequestHeadWriter {
         case .proxyAsserted:
             let isTrusted = context.trustedField == .xForwardedFor || trace.preserves(field)
             if !isTrusted || trace.replaces(field, of: source) { return false }
+            if ProxyAssertedField.needsKeep(field.name, of: source), !trace.preserves(field), !isKept() { return false }
         }
         return !head.connectionNamesFields
             || !HeaderFieldCopier.isNamedInConnection(field.name, source, fields, count: head.fieldCount)

@@ -37,6 +37,8 @@ public struct AddedHeaderLines: @unchecked Sendable {
 /// The changes to make to a client's request head when it is written for the backend.
 public struct RequestHeadEdits: @unchecked Sendable {
     public var lines = AddedHeaderLines()
+    /// The names in the route's `requestHeaders.keep`.
+    public var keptFields: UnsafeBufferPointer<UnsafeRawBufferPointer> = UnsafeBufferPointer(start: nil, count: 0)
     /// When a route rewrites the path prefix, the rest of the client's path, which is forwarded after `pathPrefix`. If
     /// nil, the path is forwarded unchanged.
     public var pathSuffix: HeadByteRange?

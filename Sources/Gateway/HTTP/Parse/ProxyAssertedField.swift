@@ -33,6 +33,22 @@ public enum ProxyAssertedField {
         "script-name", "path-info", "x-original-url", "x-rewrite-url",
     ]
 
+    /// Whether a field passes from a trusted proxy only if the route keeps it. Few proxies set these fields, and the others
+    /// relay what a visitor sends, who could then choose an identity, or a path that no access rule has seen.
+    /// `matches` must be true for `name`.
+    public static func needsKeep(_ name: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {
+        source.equalsIgnoringCase(name, "x-original-url") || source.equalsIgnoringCase(name, "x-rewrite-url")
+            || Self(name, of: source) == .identity
+    }
+
+    /// Like `needsKeep(_:of:)`, for any name in a configuration.
+    public static func needsKeep(_ name: String) -> Bool {
+        Array(name.utf8).withUnsafeBytes { source in
+            let range: HeadByteRange = HeadByteRange(offset: 0, count: source.count)
+            return matches(source.bytes, range) && needsKeep(range, of: source)
+        }
+    }
+
     private static let hopNames: [StaticString] = [
         "x-forwarded-server", "x-forwarded-by", "client-ip", "x-client-ip", "true-client-ip", "x-cluster-client-ip",
     ]

@@ -118,7 +118,9 @@ public enum ForwardingFieldsWriter {
             } else if shouldCopy(field, .forwardedHost, head, source, fields) {
                 if !value.equalsExactly(UnsafeRawBufferPointer(rebasing: source[head.authority.range])) { return }
             } else if field.known == .proxyAsserted, source.equalsIgnoringCase(field.name, portField) {
-                if RequestHeadWriter.forwards(field, of: head, source, fields, context, .none) { return }
+                if RequestHeadWriter.forwards(field, of: head, source, fields, context, .none, isKept: { false }) {
+                    return
+                }
             }
         }
         writePort(head, source, isHTTPS: isHTTPS ?? (context.scheme == .https), except: replaced, &output)

@@ -9,9 +9,10 @@ import Testing
 /// Caching behind a trusted proxy, whose headers tell the backend which URL the client requested and sometimes who the
 /// client is.
 @Suite struct CacheBehindProxyTests {
-    private static func harness() throws -> RouteHarness {
+    private static func harness(keeping names: [String] = []) throws -> RouteHarness {
         try RouteHarness(
-            RouteBehavior(cache: CachePolicy()), responding: "Cache-Control: max-age=60\r\nContent-Length: 2\r\n\r\nok")
+            RouteBehavior(requestHeaders: HeaderEdits(keep: names), cache: CachePolicy()),
+            responding: "Cache-Control: max-age=60\r\nContent-Length: 2\r\n\r\nok")
     }
 
     private func isHit(_ response: TestSocket.Message) -> Bool { response["Cache-Status"]?.contains("hit") == true }
@@ -21,9 +22,15 @@ import Testing
         ("X-Forwarded-Server", true), ("True-Client-IP", true), ("X-Forwarded-Port", true),
     ])
     func identityHeadersMakeARequestPrivate(name: String, isShared: Bool) throws {
-        let harness = try Self.harness()
+        let harness = try Self.harness(keeping: [name])
         _ = try harness.request("/", fields: ["\(name): 1"])
         #expect(isHit(try harness.request("/", fields: ["\(name): 1"])) == isShared)
+    }
+
+    @Test(arguments: [true, false]) func originalURLJoinsTheKeyIfTheBackendGetsIt(isKept: Bool) throws {
+        let harness = try Self.harness(keeping: isKept ? ["X-Original-URL"] : [])
+        let hits = try ["/a", "/a", "/b"].map { isHit(try harness.request("/", fields: ["X-Original-URL: \($0)"])) }
+        #expect(hits == [false, true, !isKept])
     }
 
     @Test func headersThatRepeatThePublicURLShareItsResponse() throws {

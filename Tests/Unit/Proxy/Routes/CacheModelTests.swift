@@ -117,6 +117,7 @@ import Testing
             let proxies = ClientPolicy(proxies: TrustedProxies([IPNetwork(IPAddress("127.0.0.0")!, prefixLength: 8)!]))
             var configuration = TestGateway.configuration([backend.address], clients: proxies)
             configuration.routes[0].behavior = RouteBehavior(
+                requestHeaders: HeaderEdits(keep: ["X-Forwarded-User"]),
                 compression: CompressionPolicy(encodings: [.gzip], minimumBytes: 1),
                 cache: CachePolicy(
                     lifetime: Self.shortLifetime, key: .init(headers: ["X-Tenant"], ignoreQuery: ["utm"]),

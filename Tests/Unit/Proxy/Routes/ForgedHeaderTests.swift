@@ -83,7 +83,9 @@ import Testing
     }
 
     /// Returns the features on which the value of a header has an effect.
-    private func readers(of name: String, isNominated: Bool = false, from peer: Peer) throws -> Set<String> {
+    private func readers(of name: String, isNominated: Bool = false, isKept: Bool = false, from peer: Peer) throws
+        -> Set<String>
+    {
         let configuration = try load(
             """
             { path: '/', upstream: 'main' },
@@ -95,6 +97,7 @@ import Testing
             { path: '/vary', upstream: 'main', cache: true, requestHeaders: { set: { 'X-Vary': '\(name)' } } }
             """,
             "rateLimits: [{ name: 'once', requests: 1, per: '1h' }],"
+                + (isKept ? "routeDefaults: { requestHeaders: { keep: ['\(name)'] } }," : "")
                 + (peer == .trustedProxy ? "clients: { trustedProxies: ['127.0.0.0/8'] }" : "")
         ).value.keyed(by: name)
         let gateway = try TestGateway(configuration, acceptsHTTP2: true)
@@ -148,7 +151,9 @@ import Testing
             }
             if Self.clientFields.contains(kind) || peer == .http2Client && invalidInHTTP2.contains(kind) { continue }
             let found = try readers(of: name, from: peer)
-            if peer == .trustedProxy, proxyFields.contains(kind) || name == requestID {
+            if peer == .trustedProxy,
+                proxyFields.contains(kind) && !ProxyAssertedField.needsKeep(name) || name == requestID
+            {
                 #expect(
                     found.isSuperset(of: [
                         "backend", "condition", "placeholder", "limit", "explained route", "explained head",
@@ -158,6 +163,53 @@ import Testing
                 #expect(found == [], "\(name)")
             }
         }
+    }
+
+    @Test(arguments: ["x-forwarded-user", "remote-user", "x-consumer-name", "x-original-url", "x-rewrite-url"])
+    func identityOrPathNeedsBothATrustedProxyAndKeep(name: String) throws {
+        #expect(try readers(of: name, from: .trustedProxy) == [])
+        #expect(try readers(of: name, isKept: true, from: .client) == [])
+        #expect(
+            try readers(of: name, isKept: true, from: .trustedProxy).isSuperset(of: [
+                "backend", "condition", "placeholder", "limit", "explained route", "explained head",
+            ]))
+    }
+
+    @Test(arguments: ["respond: { status: 403 }", "redirect: { to: '/a' }", "files: '/srv'"])
+    func routeWithoutBackendTakesOnlyKeep(action: String) throws {
+        let (keep, both) = (
+            "requestHeaders: { keep: ['Remote-User'] }", "requestHeaders: { keep: ['Remote-User'], remove: ['A'] }"
+        )
+        for file in try [
+            load("{ path: '/', \(action), \(keep) }"), load("{ path: '/', \(action) }", "routeDefaults: { \(both) }"),
+        ] {
+            #expect(file.value.routes[0].behavior.requestHeaders == HeaderEdits(keep: ["Remote-User"]))
+        }
+        #expect(throws: (any Error).self) { try load("{ path: '/', \(action), \(both) }") }
+    }
+
+    @Test func keepingTheConsumerDoesNotOverrideAuthentication() throws {
+        let file = try load(
+            "{ path: '/', upstream: 'main', auth: ['sso'], requestHeaders: { keep: ['X-Consumer-Name'] } }",
+            "clients: { trustedProxies: ['127.0.0.0/8'] }")
+        #expect(try get("/", [("X-Consumer-Name", "forged")], TestGateway(file.value)).status == 200)
+        #expect(backend.requests.last?.all("X-Consumer-Name") == ["sso"])
+    }
+
+    @Test(arguments: [true, false]) func validationNamesAMissingKeep(isKept: Bool) throws {
+        let file = try load(
+            """
+            { path: '/', upstream: 'main', match: { headers: { 'Remote-User': 'a' } }, rateLimits: ['user'],
+              requestHeaders: { keep: [\(isKept ? "'remote-user'" : "")] } }
+            """,
+            """
+            clients: { trustedProxies: ['127.0.0.0/8'] },
+            rateLimits: [{ name: 'user', requests: 1 }]
+            """)
+        var keyed = file.value
+        keyed.rateLimits[0].keySource = .header("Remote-User")
+        let warnings = file.warnings.map(\.description) + keyed.strippedRateLimitHeaderWarnings
+        #expect(warnings.count { $0.contains("may relay that header") } == (isKept ? 0 : 2), "\(warnings)")
     }
 
     @Test func forgedAddressesAndRemovedCookiesChooseNoBackend() throws {

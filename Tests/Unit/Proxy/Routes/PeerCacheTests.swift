@@ -168,6 +168,7 @@ import Testing
             "X-Forwarded-For: 10.9.9.9, 10.0.0.1\r\nX-Forwarded-Host: a\r\nX-Forwarded-Port: 8\r\n"
         ),
         (.xForwardedFor, "X-Forwarded-Proto: https\r\nForwarded: for=x\r\n"),
+        (.xForwardedFor, "X-Original-URL: /kept\r\nX-Rewrite-URL: /removed\r\n"),
         (.forwarded, "Forwarded: for=10.0.0.1;host=a;proto=https\r\n"),
     ])
     func ownerForwardsTrustedProxyHeadersToBackend(field: ClientAddressField, fields: String) throws {
@@ -176,7 +177,7 @@ import Testing
             return "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nContent-Length: \(page.utf8.count)\r\n\r\n\(page)"
         })
         var configuration = Self.configuration(backend) { behavior in
-            behavior.requestHeaders = HeaderEdits(set: [.line("X-Seen", "{scheme} {client}")])
+            behavior.requestHeaders = HeaderEdits(set: [.line("X-Seen", "{scheme} {client}")], keep: ["X-Original-URL"])
         }
         configuration.clients = ClientPolicy(
             proxies: TrustedProxies([IPNetwork(IPAddress("127.0.0.0")!, prefixLength: 8)!], field: field))

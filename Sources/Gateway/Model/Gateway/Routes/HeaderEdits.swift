@@ -19,6 +19,8 @@ package struct HeaderEdits: Hashable, Sendable {
         self.keep = keep
     }
 
+    package func keeps(_ name: String) -> Bool { keep.contains { $0.lowercased() == name.lowercased() } }
+
     package static let none = HeaderEdits()
 
     package var lines: [HeaderLine] { self.set + add }

@@ -71,8 +71,15 @@ package struct BackendRequestHeaders {
 
     /// Whether a field from the client is forwarded to the backend. The field must not be `Host`.
     func forwards(_ field: HeaderField, _ fields: borrowing HeaderFieldTable) -> Bool {
-        RequestHeadWriter.forwards(field, of: head, source, fields, context, trace)
-            && route?.drops(field.name, of: source) != true
+        let passes: Bool = RequestHeadWriter.forwards(field, of: head, source, fields, context, trace) {
+            route?.keeps(field.name, of: source) == true
+        }
+        return passes && route?.drops(field.name, of: source) != true
+    }
+
+    /// Whether a field from the client passes on a route whose `requestHeaders.keep` names it.
+    func forwardsIfKept(_ field: HeaderField, _ fields: borrowing HeaderFieldTable) -> Bool {
+        RequestHeadWriter.forwards(field, of: head, source, fields, context, trace) { true }
     }
 
     /// Returns the head that the backend receives, or nil if it is too long.

@@ -31,6 +31,7 @@ struct CompiledHeaderEdits {
 
     let droppedNames: FieldNameSet
     let addedNames: FieldNameSet
+    let keptNames: UnsafeBufferPointer<UnsafeRawBufferPointer>
     private(set) var replacedFields: ReplacedForwardingFields
     private let lines: UnsafeBufferPointer<Line>
     /// All header lines that the route adds, serialized in advance. It is empty if any value contains a template
@@ -43,6 +44,7 @@ struct CompiledHeaderEdits {
         droppedNames = FieldNameSet(
             changes.remove + changes.set.map(\.name), prefixes: changes.removedPrefixes, in: arena)
         addedNames = FieldNameSet(changes.lines.map(\.name), in: arena)
+        keptNames = arena.copy(changes.keep.map { arena.copy($0) })
         replacedFields = changes.set.reduce([]) { $0.union(ReplacedForwardingFields(named: $1.name)) }
         lines = arena.copy(
             changes.lines.map {

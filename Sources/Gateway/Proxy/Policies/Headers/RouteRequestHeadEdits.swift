@@ -25,6 +25,7 @@ struct RouteRequestHeadEdits {
             rewrite.pointee.writeForwardedPrefix(variables, to: &output)
         }
         if let headers = plan.pointee.requestHeaders {
+            edits.keptFields = headers.pointee.keptNames
             headers.pointee.apply(to: fields, count: head.fieldCount, of: source, variables, into: &output)
             edits.replacedFields = headers.pointee.replacedFields
         }
@@ -52,6 +53,10 @@ struct RouteRequestHeadEdits {
     func drops(_ name: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {
         plan.pointee.requestHeaders?.pointee.droppedNames.contains(name, of: source) == true
             || isIdentity(name, of: source)
+    }
+
+    func keeps(_ name: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {
+        plan.pointee.requestHeaders?.pointee.keptNames.contains { source.equalsIgnoringCase(name, $0) } == true
     }
 
     /// Whether the route's edits can add a header line of this name. The result is not valid for fields that the parser

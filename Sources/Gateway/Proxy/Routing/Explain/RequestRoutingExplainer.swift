@@ -118,6 +118,10 @@ struct RequestRoutingExplainer: RequestStepRunner {
                 continue
             }
             let name = request.bytes.bytes(in: field.name)
+            if headers.forwardsIfKept(field, request.fields) {
+                record("headers", "\(String(decoding: name, as: UTF8.self)) passes only with requestHeaders.keep")
+                continue
+            }
             let value = headers.firstValue(of: name, request.fields)
             if value?.equalsExactly(request.bytes.bytes(in: field.value)) == true { continue }
             let change = value.map { "becomes \(String(decoding: $0, as: UTF8.self))" } ?? "is removed"

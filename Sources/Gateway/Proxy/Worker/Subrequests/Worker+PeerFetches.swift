@@ -64,6 +64,7 @@ extension Worker where E: ~Copyable {
         // The peer derives X-Forwarded-Port itself, because a stated one would join its cache key.
         var edits = RequestHeadEdits(replacedFields: .port)
         edits.lines.add(line.bytes ?? .empty)
+        if let headers = request.pointee.plan?.pointee.requestHeaders { edits.keptFields = headers.pointee.keptNames }
         var trace = RequestTraceContext.decide(
             head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: false, &traceRandom)
         if tables.current.pointee.tracing.recordsSpans { trace.context = parsed.trace.context }

@@ -134,7 +134,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .consumerRefused: "this consumer may not ask for this"
         case .originRefused: "pages of this origin may not ask for this"
         case .ambiguousRequest:
-            "a backend could read this path or method as that of a route with other access rules (see pathReadings)"
+            "a backend could read this request as one for a route with other access rules (see pathReadings)"
         case .noBackend: "no backend is available"
         case .queueFull: "too many requests wait already"
         case .queueTimeout: "too many requests are under way, and none ended in time"

@@ -110,7 +110,7 @@ public enum RequestFailureReason: Int, Hashable, Sendable, CaseIterable {
         case .unauthenticated: "credentials are missing or wrong"
         case .consumerRefused: "the consumer is not allowed"
         case .unverifiable: "credentials cannot be checked"
-        case .ambiguousRequest: "the path has another reading"
+        case .ambiguousRequest: "the request has another reading"
         case .bufferUnavailable: "there is no space for the body"
         case .streamReset: "the backend reset the stream"
         case .addressMoved: "the virtual address moved"

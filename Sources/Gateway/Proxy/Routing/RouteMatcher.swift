@@ -35,7 +35,7 @@ struct RouteMatcher {
     /// Returns the best matching route, and the rank of the host on which it has won.
     ///
     /// - Parameter isPreferred: Breaks ties between routes whose paths are equal only under a
-    ///   `BackendPathInterpretation`.
+    ///   `BackendPathInterpretation`. Under `repeatedValues`, it also decides conditions that only some values meet.
     func match(
         _ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, preferring isPreferred: (Int32) -> Bool
     ) -> (candidate: Match, hostRank: Int16)? {
@@ -109,7 +109,7 @@ struct RouteMatcher {
             let candidate = candidates.baseAddress! + index
             if let best, best.pointee.priority >= candidate.pointee.priority { break }
             if match?.pointee.configuredPath != candidate.pointee.configuredPath,
-                candidate.pointee.matches(request, fields, isWholePath: start == request.path.count)
+                candidate.pointee.matches(request, fields, isWholePath: start == request.path.count, isPreferred)
             {
                 match = candidate
                 if isPreferred(candidate.pointee.planIndex) { break }

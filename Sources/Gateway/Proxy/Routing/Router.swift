@@ -42,10 +42,19 @@ struct Router {
     ) -> Decision? {
         let path = head.normalizedPath(of: source, fields)
         if let planIndex = challenges.planIndex(of: path) { return Decision(planIndex: planIndex) }
-        let request = RouteMatchInput(
-            head: head, source: source, listener: listener, client: client, headers: headers, path: path,
-            mayHaveUppercase: ByteScanner.plainPathEnd(path.bytes) < path.count)
-        if head.traits.method == .options, let planIndex = preflightPlanIndex(of: request, fields) {
+        var hasMixedValues: Bool = false
+        return withUnsafeMutablePointer(to: &hasMixedValues) { hasMixedValues in
+            let request = RouteMatchInput(
+                head: head, source: source, listener: listener, client: client, headers: headers, path: path,
+                mayHaveUppercase: ByteScanner.plainPathEnd(path.bytes) < path.count,
+                hasMixedValues: ambiguityCheck == nil ? nil : hasMixedValues)
+            return decide(request, fields)
+        }
+    }
+
+    @inline(__always)
+    private func decide(_ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable) -> Decision? {
+        if request.head.traits.method == .options, let planIndex = preflightPlanIndex(of: request, fields) {
             return Decision(planIndex: planIndex)
         }
         guard let planIndex = matcher.planIndex(of: request, fields) else { return nil }

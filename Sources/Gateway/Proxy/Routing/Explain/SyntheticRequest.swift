@@ -122,6 +122,8 @@ package final class StandaloneRouteMatcher {
         package var interpretations: [PathInterpretationKind]
         /// Whether the path could stand for any page, in which case `route` and `path` are the request's own.
         package var hasMisplacedScriptName: Bool
+        /// Whether the backend must also read another value than the first of a repeated name.
+        package var needsRepeatedValue: Bool
     }
 
     private let arena = MemoryArena()
@@ -160,7 +162,8 @@ package final class StandaloneRouteMatcher {
                 path: String(decoding: conflict.path, as: UTF8.self),
                 interpretations: PathInterpretationKind.allCases.filter {
                     !conflict.interpretation.isDisjoint(with: BackendPathInterpretation($0))
-                }, hasMisplacedScriptName: conflict.hasMisplacedScriptName)
+                }, hasMisplacedScriptName: conflict.hasMisplacedScriptName,
+                needsRepeatedValue: conflict.interpretation.contains(.repeatedValues))
         }
         return match
     }
@@ -186,6 +189,10 @@ extension StandaloneRouteMatcher.Conflict {
         if hasMisplacedScriptName {
             return "the path has the name of the upstream's script outside that script's directory, so Symfony and "
                 + "Laravel could serve any page; if your backends do not, remove \"script\" from this route's pathReadings"
+        }
+        if needsRepeatedValue {
+            return "a query parameter, header or cookie is repeated, and another of its values belongs to the route "
+                + "\(quoted(routes[route].label)) with other access rules; send it once"
         }
         if interpretations.isEmpty {
             return

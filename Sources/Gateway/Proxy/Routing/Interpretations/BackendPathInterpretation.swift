@@ -27,6 +27,8 @@ struct BackendPathInterpretation: OptionSet {
     static let script = BackendPathInterpretation(rawValue: 1 << 7)
     /// The backend removes a `.` segment that decoding has revealed, as nginx does. WSGI servers keep it.
     static let dotSegments: BackendPathInterpretation = BackendPathInterpretation(rawValue: 1 << 8)
+    /// The backend reads another value than the first of a repeated query parameter, header or cookie, as PHP does.
+    static let repeatedValues: BackendPathInterpretation = BackendPathInterpretation(rawValue: 1 << 9)
 
     /// All non-empty subsets of these transformations. Each subset comes after all of its own subsets.
     var combinations: Combinations { Combinations(mask: rawValue) }

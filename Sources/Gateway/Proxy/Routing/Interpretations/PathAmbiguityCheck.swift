@@ -1,8 +1,8 @@
 import HTTP
 import Model
 
-/// Detects requests that could bypass access rules because a backend interprets the path as that of a better-protected
-/// route.
+/// Detects requests that could bypass access rules because a backend interprets the path, or a repeated value, as that of a
+/// better-protected route.
 ///
 /// A backend that transforms request paths treats its own paths the same way, so each interpretation is matched against
 /// routes whose paths have been transformed likewise.
@@ -94,6 +94,12 @@ struct PathAmbiguityCheck {
             transformations.insert(.script)
         }
         if !transformations.isEmpty, let found = search(transformations, request, fields, accessByPlan[Int(matched)]) {
+            return found
+        }
+        // The searches so far have evaluated every condition on which another value could change the route.
+        if request.hasMixedValues?.pointee == true,
+            let found = search(transformations.union(.repeatedValues), request, fields, accessByPlan[Int(matched)])
+        {
             return found
         }
         return accessByPlan[Int(matched)].scriptPlaces.isEmpty ? nil : misplacedScriptName(in: request, on: matched)

@@ -29,7 +29,8 @@ struct RouteFileInterpretations {
     init(_ routes: [Route], _ fileAccess: RouteFileAccess, in arena: MemoryArena) {
         var compiler = RouteAccessRequirements.Compiler(in: arena)
         for (route, settings) in zip(routes, fileAccess.settings) {
-            let readings = BackendPathInterpretation(route.behavior.pathReadings.map { BackendPathInterpretation($0) })
+            var readings = BackendPathInterpretation(route.behavior.pathReadings.map { BackendPathInterpretation($0) })
+            if !readings.isEmpty, !route.upstreams.isEmpty || route.everyHost { readings.insert(.repeatedValues) }
             var access = PathAmbiguityCheck.RouteAccess(
                 requirements: compiler.compile(settings),
                 transformations: route.upstreams.isEmpty && route.files == nil ? [] : readings,

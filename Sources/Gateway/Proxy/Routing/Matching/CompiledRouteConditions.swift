@@ -20,6 +20,9 @@ struct RouteMatchInput {
     /// will follow it.
     var preflightMethod: HeadByteRange?
     var ignoresClientAndListener: Bool = false
+    /// Matching sets this if only some values of a repeated query parameter, header or cookie meet a condition. If it is
+    /// nil, nobody asks, and the search ends at the first value.
+    var hasMixedValues: UnsafeMutablePointer<Bool>?
 
     var method: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: source[(preflightMethod ?? head.methodName).range])
@@ -58,9 +61,12 @@ struct CompiledRouteConditions {
         /// Whether a preflight reveals nothing about this header, because browsers send it without announcing it.
         var isUnannounced: Bool
 
-        func matches(_ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable) -> Bool {
+        func matches(_ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, mixedResult: Bool? = nil) -> Bool
+        {
             guard let headers = request.headers else { preconditionFailure("a header condition needs the headers") }
-            return matcher.matches(for: lookup.value(in: &headers.pointee, fields))
+            var test: RepeatedValueTest = RepeatedValueTest(matcher, request, mixedResult)
+            lookup.forEachValue(in: &headers.pointee, fields) { _ = test.add($0) }
+            return test.isMet
         }
     }
 
@@ -104,7 +110,8 @@ struct CompiledRouteConditions {
         (isCaseSensitive, hasCORS) = (settings.isCaseSensitive, settings.hasCORS)
     }
 
-    func matches(for request: RouteMatchInput, _ fields: borrowing HeaderFieldTable) -> Bool {
+    /// - Parameter mixedResult: Whether a condition holds that only some values meet, or nil if the first value decides.
+    func matches(for request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, mixedResult: Bool?) -> Bool {
         guard listeners.isEmpty || listeners.contains(request.listener) || request.ignoresClientAndListener,
             clients.isEmpty || clients.contains(where: { $0.contains(request.client) })
                 || request.ignoresClientAndListener,
@@ -121,14 +128,16 @@ struct CompiledRouteConditions {
         else { return false }
         let query = UnsafeRawBufferPointer(rebasing: source[head.query.range])
         for parameter in parameters {
-            guard parameter.matcher.matches(for: DecodedQueryComponent.value(of: parameter.name, in: query)) else {
-                return false
-            }
+            var test: RepeatedValueTest = RepeatedValueTest(parameter.matcher, request, mixedResult)
+            _ = DecodedQueryComponent.value(of: parameter.name, in: query) { test.add($0) }
+            if !test.isMet { return false }
         }
         if request.preflightMethod != nil { return mayMatchAfterPreflight(request, fields) }
-        for header in headers where !header.matches(request, fields) { return false }
-        for cookie in cookies where !cookie.matcher.matches(for: head.cookie(cookie.name, in: source, fields)) {
-            return false
+        for header in headers where !header.matches(request, fields, mixedResult: mixedResult) { return false }
+        for cookie in cookies {
+            var test: RepeatedValueTest = RepeatedValueTest(cookie.matcher, request, mixedResult)
+            _ = head.cookie(cookie.name, in: source, fields) { test.add($0) }
+            if !test.isMet { return false }
         }
         return true
     }
@@ -162,6 +171,37 @@ struct CompiledRouteConditions {
     }
 }
 
+/// Applies a `ValueMatcher` to each value that a request has for one name.
+private struct RepeatedValueTest {
+    private let matcher: ValueMatcher
+    private let hasMixedValues: UnsafeMutablePointer<Bool>?
+    private let mixedResult: Bool?
+    private var firstResult: Bool?
+    private(set) var isMet: Bool
+
+    @inline(__always)
+    init(_ matcher: ValueMatcher, _ request: RouteMatchInput, _ mixedResult: Bool?) {
+        self.matcher = matcher
+        self.mixedResult = mixedResult
+        hasMixedValues = request.hasMixedValues
+        isMet = matcher.requiresAbsence
+    }
+
+    /// Tests the next value, and returns whether further ones make no difference.
+    @inline(__always)
+    mutating func add(_ value: some Sequence<UInt8>) -> Bool {
+        let result: Bool = matcher.matches(for: value)
+        guard let firstResult else {
+            (self.firstResult, isMet) = (result, result)
+            return hasMixedValues == nil
+        }
+        if result == firstResult { return false }
+        hasMixedValues?.pointee = true
+        isMet = mixedResult ?? firstResult
+        return true
+    }
+}
+
 /// A compiled test on the value of a header, query parameter or cookie.
 private enum ValueMatcher {
     case present, absent
@@ -190,9 +230,8 @@ private enum ValueMatcher {
     }
 
     @inline(__always)
-    func matches(for value: (some Sequence<UInt8>)?) -> Bool {
-        guard let value else { return requiresAbsence }
-        return switch self {
+    func matches(for value: some Sequence<UInt8>) -> Bool {
+        switch self {
         case .present: true
         case .absent: false
         case .equal(let text): value.elementsEqual(text)

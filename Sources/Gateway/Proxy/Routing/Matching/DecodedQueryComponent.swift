@@ -10,15 +10,20 @@ struct DecodedQueryComponent: Sequence, IteratorProtocol {
     /// - Parameter plus: What a plus sign stands for, which in a path is itself.
     init(_ encoded: UnsafeRawBufferPointer, plus: UInt8 = .space) { (self.encoded, self.plus) = (encoded, plus) }
 
-    /// Returns the value of the first query parameter called `name`, or nil if there is none. A parameter without `=`
-    /// has an empty value.
-    static func value(of name: UnsafeRawBufferPointer, in query: UnsafeRawBufferPointer) -> DecodedQueryComponent? {
+    /// Returns the value of the first query parameter called `name` that `isAccepted`, or nil if there is none. A
+    /// parameter without `=` has an empty value.
+    static func value(
+        of name: UnsafeRawBufferPointer, in query: UnsafeRawBufferPointer,
+        where isAccepted: (DecodedQueryComponent) -> Bool = { _ in true }
+    ) -> DecodedQueryComponent? {
         var start = 0
         while start < query.count {
             let end = query[start...].firstIndex(of: UInt8(ascii: "&")) ?? query.count
             let nameEnd = query[start..<end].firstIndex(of: UInt8(ascii: "=")) ?? end
             if DecodedQueryComponent(UnsafeRawBufferPointer(rebasing: query[start..<nameEnd])).elementsEqual(name) {
-                return DecodedQueryComponent(UnsafeRawBufferPointer(rebasing: query[Swift.min(nameEnd + 1, end)..<end]))
+                let value: DecodedQueryComponent = DecodedQueryComponent(
+                    UnsafeRawBufferPointer(rebasing: query[Swift.min(nameEnd + 1, end)..<end]))
+                if isAccepted(value) { return value }
             }
             start = end + 1
         }

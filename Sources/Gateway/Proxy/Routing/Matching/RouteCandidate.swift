@@ -31,10 +31,15 @@ struct RouteCandidate {
 
     /// Returns whether the request matches, given that its path has led to this candidate's node.
     @inline(__always)
-    func matches(_ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, isWholePath: Bool) -> Bool {
+    func matches(
+        _ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, isWholePath: Bool,
+        _ isPreferred: (Int32) -> Bool
+    ) -> Bool {
         if isExact, !isWholePath { return false }
         if alwaysTestsSegments || request.mayHaveUppercase, !passesSegmentTests(request) { return false }
-        return conditions?.pointee.matches(for: request, fields) != false
+        guard let conditions else { return true }
+        let mixedResult: Bool? = request.interpretation.contains(.repeatedValues) ? isPreferred(planIndex) : nil
+        return conditions.pointee.matches(for: request, fields, mixedResult: mixedResult)
     }
 
     @inline(never)

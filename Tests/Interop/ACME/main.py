@@ -32,7 +32,7 @@ def kill_leader(cluster: Gateway, gate: Gate) -> int:
 def check_secrets(cluster: Gateway, folder: Path) -> None:
     """Looks for keys in everything that is stored or sent in the clear."""
     backup = folder / "backup"
-    cluster.check_output("snapshot", "save", str(backup), "--config", "gw1.json5", via=[])
+    cluster.check_output("snapshot", "save", str(backup), "--key-saved-separately", "--config", "gw1.json5", via=[])
     stored = [path for n in NODES for path in (folder / f"data{n}").rglob("*") if path.is_file()]
     texts = {str(backup): backup.read_bytes()}
     for file in stored:

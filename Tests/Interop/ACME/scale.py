@@ -56,7 +56,7 @@ def run(cluster: Gateway, authority: Authority, count: int) -> None:
     wait_for_certificates(cluster, count)
     served = [cluster.shared(name, *NODES) for name in (names[0], names[-1])]
     check("each name has its own certificate", holds=served[0] != served[1])
-    cluster.check_output("snapshot", "save", "backup", "--config", "gw1.json5", via=[])
+    cluster.check_output("snapshot", "save", "backup", "--key-saved-separately", "--config", "gw1.json5", via=[])
     cluster.stop(2)
     started = time.monotonic()
     cluster.start(2)

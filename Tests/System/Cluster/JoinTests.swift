@@ -216,6 +216,8 @@ extension ClusterTests {
             defer { backend.stop() }
             _ = try found(cluster)
             try cluster.start("a")
+            // The cluster's own CA needs no passphrase.
+            try cluster.ask("a", ["snapshot", "save", "\(cluster.directory)/without-secrets"])
             try cluster.ask("a", ["secrets", "set", "key", "--file", try cluster.write("sesame", to: "secret")])
             try cluster.ask("a", ["consumers", "add", "anna"])
             let gateway = """
@@ -228,7 +230,7 @@ extension ClusterTests {
                 "\(cluster.directory)/backup", try cluster.write("a long passphrase", to: "words")
             )
             try cluster.ask("a", ["snapshot", "save", backup, "--passphrase-file", passphrase])
-            try cluster.ask("a", ["snapshot", "save", "\(backup)-bare"])
+            try cluster.ask("a", ["snapshot", "save", "\(backup)-bare", "--key-saved-separately"])
             let authority = cluster.text(of: "a/data/tls/ca.crt")
             cluster.kill("a")
             try FileManager.default.removeItem(atPath: "\(cluster.directory)/a")

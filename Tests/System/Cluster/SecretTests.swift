@@ -70,8 +70,9 @@ extension ClusterTests {
             let key = try #require(newKey, "\(cluster.logs())")
             for id in 1...3 { #expect(!cluster.log(of: id).contains("cannot be decrypted"), "\(cluster.logs())") }
 
-            let bare = try cluster.expectSuccess(["snapshot", "save", cluster.path("bare")])
-            #expect(bare.contains("lacks the encryption key"), "\(bare)")
+            let bare = try cluster.run(["snapshot", "save", cluster.path("bare")])
+            #expect(bare.status == 1 && bare.output.contains("lacks the encryption key"), "\(bare)")
+            #expect(try cluster.expectSuccess(["snapshot", "show", cluster.path("bare")]).contains("intact"))
             let passphrase = ["--passphrase-file", try cluster.input(Self.passphrase + "\n")]
             try cluster.expectSuccess(["consumers", "add", "anna"])
             try cluster.expectSuccess(["snapshot", "save", cluster.path("full")] + passphrase)
@@ -122,7 +123,7 @@ extension ClusterTests {
             defer { backend.stop() }
             try cluster.expectSuccess(cluster.setting("chat", to: Self.values[0]))
             try cluster.applyAndWait(gatewayFile(cluster, backend))
-            try cluster.expectSuccess(["snapshot", "save", cluster.path("bare")])
+            try cluster.expectSuccess(["snapshot", "save", cluster.path("bare"), "--key-saved-separately"])
             #expect(try cluster.expectSuccess(["snapshot", "show", cluster.path("bare")]).contains("not included"))
             let key = try cluster.input(try cluster.text(of: "data/gw1/encryption.key"))
             try cluster.destroyData()

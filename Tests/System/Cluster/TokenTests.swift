@@ -76,7 +76,8 @@ extension ClusterTests {
         private func hasKeys(_ cluster: TestCluster) -> Bool {
             eventually {
                 let path = "\(cluster.directory)/keys-\(UInt32.random(in: 0 ... .max)).backup"
-                guard let saved = try? cluster.run(["snapshot", "save", path]), saved.status == 0,
+                guard let saved = try? cluster.run(["snapshot", "save", path, "--key-saved-separately"]),
+                    saved.status == 0,
                     let file = try? Data(contentsOf: URL(filePath: path)),
                     let archive = try? SnapshotArchive(decoding: Array(file)),
                     let state = try? ReplicatedState(decoding: archive.state)

@@ -18,6 +18,14 @@ extension ClusterState {
         return values
     }
 
+    /// Whether a restore without the encryption key loses something. The cluster's own CA and its join tokens do not
+    /// count, because a restored cluster makes new ones.
+    package var hasSealedValuesBesidesCA: Bool {
+        var (copy, trustValueCount): (ClusterState, Int) = (self, 0)
+        copy.trust.updateSealedValues { _, _ in trustValueCount += 1 }
+        return sealedValues.count > trustValueCount
+    }
+
     /// The ID of the cluster's encryption key. Below feature level 3, only the ACME accounts reveal it.
     package var encryptionKeyID: UInt64? { secrets.keyID ?? certificates.sealingKeyID }
 

@@ -12,6 +12,7 @@ struct SnapshotSaveCommand: Command {
         options: OptionSyntax.access + [
             .stale,
             .value("--passphrase-file", "FILE", "Include the encryption key, under the passphrase in FILE; - prompts."),
+            .flag("--key-saved-separately", "Succeed without the encryption key, because you keep a copy of it."),
         ],
         summary: "Saves a backup of the cluster's state.",
         details: """
@@ -20,7 +21,8 @@ struct SnapshotSaveCommand: Command {
             write to standard output.
 
             Secrets and private keys in it are sealed. To restore them, you need the cluster's encryption key: include \
-            it with --passphrase-file, or save a node's encryption.key separately.
+            it with --passphrase-file, or save a node's encryption.key and add --key-saved-separately. With neither \
+            option, a backup that has secrets or certificates is written, but the command fails.
             """,
         examples: [
             (
@@ -33,8 +35,11 @@ struct SnapshotSaveCommand: Command {
     private let file: String
     private let consistency: AdminServices.Consistency
     private let passphraseFile: String?
+    private let isKeySavedSeparately: Bool
 
     init(_ arguments: ParsedArguments) throws(UsageError) {
+        try arguments.refuse("--key-saved-separately", with: "--passphrase-file")
+        isKeySavedSeparately = arguments.has("--key-saved-separately")
         (access, file) = (try .init(arguments), arguments.operands[0])
         (consistency, passphraseFile) = (arguments.consistency, arguments.value("--passphrase-file"))
     }
@@ -59,12 +64,21 @@ struct SnapshotSaveCommand: Command {
             + (archive.encryptionKeys == nil ? "" : ", with the encryption key")
         // If the backup goes to standard output, the summary must go to standard error.
         if isPiped { Terminal.writeNotice(line) } else { Terminal.write(line + "\n") }
-        // The state of a newer node cannot be read here, but its backup is still good.
-        if archive.encryptionKeys == nil, (try? archive.replicatedState())?.cluster.encryptionKeyID != nil {
-            Terminal.writeNotice(
-                "warning: the backup lacks the encryption key, which its secrets and certificates need; "
-                    + "add --passphrase-file FILE to include it, or save a node's encryption.key separately")
-        }
+        if archive.encryptionKeys == nil, !isKeySavedSeparately { try requireNoKey(archive) }
+    }
+
+    /// The file is written first, because a backup without the key is better than none.
+    private func requireNoKey(_ archive: SnapshotArchive) throws(CommandError) {
+        let state: ClusterState? = (try? archive.replicatedState())?.cluster
+        if state?.hasSealedValuesBesidesCA == false { return }
+        let need: String =
+            state == nil
+            ? "and this version of gwnode cannot tell whether it has secrets"
+            : "so its secrets and certificates cannot be restored"
+        throw CommandError(
+            .failure,
+            "the backup was written, but lacks the encryption key, \(need); add --passphrase-file FILE to include the "
+                + "key, or --key-saved-separately if you keep a copy of a node's encryption.key")
     }
 }
 

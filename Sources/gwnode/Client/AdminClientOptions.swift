@@ -41,10 +41,19 @@ package struct AdminClientOptions: Equatable, Sendable {
     /// The admin socket of a node that `gwnode init` or `gwnode join` has set up.
     static let serviceSocket = "/run/gwnode/admin.sock"
 
-    /// The socket of this machine's node if it exists, then the endpoints of the demo.
-    private static func defaultAddresses(singleNode: Bool) -> [AdminAddress] {
-        let demo = (UInt16(8091)...8093).map { AdminAddress.tcp(HostPort(host: "127.0.0.1", port: $0)) }
-        return access(serviceSocket, F_OK) == 0 ? [.unix(path: serviceSocket)] + (singleNode ? [] : demo) : demo
+    /// The socket of this machine's service, also while it is stopped. Nil if there is no service, or it uses a port.
+    static var socketOfService: AdminAddress? {
+        if access(serviceSocket, F_OK) == 0 { return .unix(path: serviceSocket) }
+        guard let node: NodeConfiguration = try? NodeConfiguration(file: ServiceEnvironment.nodeFile),
+            case .unix = node.admin
+        else { return nil }
+        return node.admin
+    }
+
+    /// The socket of this machine's service, or else the endpoints of the demo. Those are no fallback for the socket,
+    /// because any local user can listen on them, and would get the command's secrets and token.
+    private static var defaultAddresses: [AdminAddress] {
+        socketOfService.map { [$0] } ?? (UInt16(8091)...8093).map { .tcp(HostPort(host: "127.0.0.1", port: $0)) }
     }
 
     /// Parses a comma-separated list of `HOST:PORT` or `unix:PATH` endpoints. `source` names the option or environment
@@ -86,7 +95,7 @@ package struct AdminClientOptions: Equatable, Sendable {
     /// no other node can respond.
     func makeClient(singleNode: Bool = false, ignoresUserToken: Bool = false) throws(CommandError) -> ClusterAdminClient
     {
-        var addresses = addresses ?? Self.defaultAddresses(singleNode: singleNode)
+        var addresses = addresses ?? []
         var tokenPath = ignoresUserToken ? nil : userTokenPath
         var certificate = certificate
         let isTokenFromUser = tokenPath != nil
@@ -102,6 +111,8 @@ package struct AdminClientOptions: Equatable, Sendable {
             do throws(UsageError) { addresses = try Self.addresses(list, source: "GWNODE_ADMIN") } catch {
                 throw CommandError(.usage, error.description)
             }
+        } else if self.addresses == nil {
+            addresses = Self.defaultAddresses
         }
         if singleNode && addresses.count != 1 {
             if expectsLocalService, LocalService.isStopped { throw CommandError(.usage, LocalService.startAdvice) }

@@ -13,8 +13,8 @@ extension OptionSyntax {
         ] + certificate
 
     static let endpointsSummary = """
-        Admin APIs to try, in order: HOST:PORT or unix:PATH. Default: GWNODE_ADMIN, or /run/gwnode/admin.sock and \
-        127.0.0.1:8091 to 8093.
+        Admin APIs to try, in order: HOST:PORT or unix:PATH. Default: GWNODE_ADMIN, or the socket of the service, \
+        /run/gwnode/admin.sock, or without one 127.0.0.1:8091 to 8093.
         """
 
     /// The TLS client files for an admin API that requires TLS. With `--config`, the node file supplies them instead.

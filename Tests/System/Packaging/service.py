@@ -93,6 +93,11 @@ def says_how_to_start_the_stopped_service(node: Node) -> None:
     for command in "status", "config show", "config rollback --strict", "requests", f"events --config {NODE_FILE}":
         output = node.machine.execute(f"gwnode {command}").stdout
         check(f"`gwnode {command}` suggests `{advice}`", holds=advice in output and "8091" not in output)
+    node.run("systemd-run --unit squatter --uid nobody gwnode demo-backend --listen 127.0.0.1:8091 --name squatter")
+    node.wait_until("curl -sf http://127.0.0.1:8091/")
+    output = node.machine.execute("gwnode config show").stdout
+    check("a command does not turn to another user's port", holds=advice in output and "squatter" not in output)
+    node.run("systemctl stop squatter")
     output = node.machine.execute("gwnode status --admin 127.0.0.1:8091").stdout
     check("a command for another node does not", holds=advice not in output)
 

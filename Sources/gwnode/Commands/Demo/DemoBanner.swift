@@ -1,4 +1,5 @@
 import Admin
+import Model
 import Posix
 
 /// The text that the demo prints once it is up: a tour of commands to paste in order, and the addresses of all
@@ -41,10 +42,11 @@ enum DemoBanner {
     private static func tour(_ layout: DemoPortsAndPaths, leader: Int, pid: Int32?, _ program: String) -> [TourStep] {
         let curl = "curl http://\(layout.virtualAddress)/"
         let admins = layout.admins.map(\.description).joined(separator: ",")
-        let usesDefaultPorts = layout.basePort == DemoPortsAndPaths.defaultBasePort
+        let isFoundByDefault: Bool =
+            layout.basePort == DemoPortsAndPaths.defaultBasePort && AdminClientOptions.socketOfService == nil
         let preparation = TourStep(
             description: "Set the addresses of the nodes.", command: "export GWNODE_ADMIN=\(admins)")
-        return (usesDefaultPorts ? [] : [preparation]) + [
+        return (isFoundByDefault ? [] : [preparation]) + [
             TourStep(description: "Send a few requests. The backends take turns.", command: curl),
             TourStep(description: "Show the nodes, and which one holds the address.", command: "\(program) status"),
             TourStep(

@@ -10,6 +10,8 @@
 # other by service name.
 x-node: &node
   image: gwnode
+  # For the health check.
+  environment: { GWNODE_ADMIN: "unix:/var/lib/gwnode/admin.sock" }
   restart: always
   stop_grace_period: 40s
 

@@ -25,6 +25,8 @@ package final class ClientListenerController {
         self.report = report
     }
 
+    var openCount: Int { openListeners.count }
+
     /// Opens new sockets before it closes old ones, so that no client is refused when a listener moves between the
     /// wildcard and its own addresses.
     package func listen(as plan: ListenAddressSet) {

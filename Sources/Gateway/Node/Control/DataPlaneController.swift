@@ -154,6 +154,7 @@ package final class DataPlaneController {
         // Listeners open last, because their first client needs the routing table and the certificates.
         if let newConfiguration { listen(for: newConfiguration) }
         listeners.retryListeners()
+        if base != nil { dataPlane.withState { $0.openListenerCount = listeners.openCount } }
         // The CA may connect as soon as the leader has this mark.
         if challengeRoutes.isComplete {
             dataPlane.reportExtension.update { $0.acmeChallengeMark = served.certificates.challengeMark }

@@ -42,6 +42,8 @@ package final class DataPlaneState: Sendable {
         var interimCertificateExpiries: [String: Int] = [:]
         /// The listener settings that the workers currently use.
         var settings = ListenerSettingsMap()
+        /// The number of addresses on which the workers accept clients, or nil before the first attempt to open them.
+        var openListenerCount: Int?
         /// The verdicts of this node's own health checks.
         var verdicts: [BackendKey: HealthVerdict] = [:]
         var registry: CrossReloadStateRegistry

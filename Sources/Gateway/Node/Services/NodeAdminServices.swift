@@ -3,6 +3,8 @@ import Model
 import Posix
 import Raft
 import State
+import Synchronization
+import VirtualIP
 
 /// Implements the operations that the admin API performs on this node. All methods may be called from any thread.
 ///
@@ -36,9 +38,22 @@ struct NodeAdminServices: AdminServices {
 
     func notReadyReason() -> String? {
         if node.isWitness { return "this node is a witness and serves no clients" }
+        if context.problems.isStopping.load(ordering: .relaxed) { return "this node is stopping" }
         if dataPlane.configuration == nil { return "this node has no gateway configuration yet" }
         if view.current?.isStale == true { return "the cluster's latest changes are not in effect on this node" }
-        return view.current?.state.drained.contains(node.node.id) == true ? "this node is drained" : nil
+        return view.current?.state.drained.contains(node.node.id) == true ? "this node is drained" : closedPortReason()
+    }
+
+    private func closedPortReason() -> String? {
+        guard let openCount: Int = dataPlane.withState({ $0.openListenerCount }) else {
+            // During an upgrade, the old process accepts the clients until this one does.
+            return context.isUpgrade ? nil : "this node has not opened its ports yet"
+        }
+        guard let closed: NodeImpairment = dataPlane.reportExtension.current.impairments[.closedPort] else {
+            return nil
+        }
+        // A load balancer that dropped every node over one port would end the sites on all other ports too.
+        return openCount > 0 && view.current?.allPeersLackAPort == true ? nil : "this node \(closed.summary)"
     }
 
     func readState(_ consistency: Consistency, _ completion: @escaping AdminCompletion<ClusterState>) {
@@ -270,5 +285,19 @@ extension AdminError {
         case .overloaded: self = .unavailable("too many pending reads, try again")
         case .stopping: self = .unavailable("this node is stopping; try another one")
         }
+    }
+}
+
+extension ClusterStateView {
+    /// Whether the cluster has other gateways, and none of those that take clients has all of its ports open.
+    fileprivate var allPeersLackAPort: Bool {
+        let gateways: [NodeID: ClusterStatusInputs.LastReport] = lastReports.filter { id, last in
+            id != raft.id && !last.reportExtension.isWitness
+        }
+        return !gateways.isEmpty
+            && gateways.allSatisfy { id, last in
+                !connected.contains(id) || state.drained.contains(id)
+                    || last.reportExtension.impairments.contains(.closedPort)
+            }
     }
 }

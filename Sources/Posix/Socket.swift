@@ -39,10 +39,11 @@ public enum Socket {
     ///
     /// The SYN overtakes this machine's queued packets. On a full link, a new connection would otherwise cost another
     /// pass through the queue, just when downloads have taken all pooled ones.
-    public static func startConnecting(to address: SocketAddress, from source: IPAddress? = nil) throws(SystemError)
-        -> FileDescriptor
-    {
+    public static func startConnecting(
+        to address: SocketAddress, from source: IPAddress? = nil, as authority: ConnectionAuthority = .relayed
+    ) throws(SystemError) -> FileDescriptor {
         let socket = try open(family: address.family)
+        try authority.mark(socket.raw, connectingTo: address.ip)
         setNoDelay(socket.raw)
         if let source {
             // The port is left to `connect`, which can use it once for each destination.

@@ -23,6 +23,12 @@ public struct UnixSocketPolicy: Hashable, Sendable {
     public static let outsideRoots = ENOANO
     public static let forbiddenSocket = EBADSLT
 
+    /// Returns a mode with which every policy refuses a socket, also in processes that do not know its path.
+    ///
+    /// Linux ignores the sticky and execute bits of a socket. The sticky bit alone would not do as a mark, because
+    /// `chmod -R 1777` sets it on other programs' sockets.
+    public static func forbidding(mode: mode_t) -> mode_t { mode & ~S_IXOTH | S_ISVTX }
+
     /// Connects to a socket without blocking or allocating. Unlike with TCP, the result is known at once: a full listen
     /// backlog throws EAGAIN.
     public func connect(to path: String) throws(SystemError) -> FileDescriptor {
@@ -63,6 +69,9 @@ public struct UnixSocketPolicy: Hashable, Sendable {
         }
         guard try isBelowRoots(file) else { throw SystemError("connect to", path, code: Self.outsideRoots) }
         guard status.st_mode & S_IFMT == S_IFSOCK else { throw SystemError("connect to", path, code: ENOTSOCK) }
+        guard status.st_mode != Self.forbidding(mode: status.st_mode) else {
+            throw SystemError("connect to", path, code: Self.forbiddenSocket)
+        }
         return file
     }
 

@@ -76,7 +76,7 @@ extension NodeConfiguration {
             + "listener names, serve it as well. Default: all addresses of the machine, unless the listener names any.")
     private static let adminField: SchemaField<AdminAddress> = .optional(
         "admin", .localAdminAddress, default: defaultAdminAddress, parts: .refused,
-        "Address of the admin API and dashboard.")
+        "Address of the admin API and dashboard. On loopback, users other than root and the node's own need a token.")
     private static let adminTokenField: SchemaField<String?> = .optional(
         "adminToken", .filePath, parts: .refused,
         "File with the admin API token, with mode 600. Use the same token on every node. If other machines "

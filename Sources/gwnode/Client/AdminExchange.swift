@@ -106,7 +106,8 @@ package enum AdminExchange {
         switch resolved {
         case .tcp(let address, let endpoint):
             let connection = try HTTPClientConnection(
-                HTTPClientSocket(to: address), until: min(deadline, now + connectTimeout), deadline: deadline,
+                HTTPClientSocket(to: address, as: .user), until: min(deadline, now + connectTimeout),
+                deadline: deadline,
                 timeout: request.timeout)
             try identity?.start(on: connection, to: endpoint, at: address)
             return connection

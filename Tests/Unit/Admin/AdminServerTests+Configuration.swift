@@ -77,9 +77,10 @@ extension AdminServerTests {
         let handler = AdminHandler(services: node, allowedHosts: [])
         let statuses = Lock<[UInt16]>([])
         for number in 1...100 {
-            let request = AdminRequest(
+            var request = AdminRequest(
                 method: .put, path: ["v1", "upstreams", "app", "backends", "10.0.0.1:\(number)"],
                 fields: .init(host: "127.0.0.1"), author: "test")
+            request.clientKind = .owner
             handler.handle(request) { response in statuses.withLock { $0.append(response.status) } }
         }
         while true {

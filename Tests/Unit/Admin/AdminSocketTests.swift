@@ -59,6 +59,16 @@ import Testing
         #expect(fileMode(path) == nil)
     }
 
+    /// The policy stands for another node on this machine, whose node file does not name the socket.
+    @Test func noGatewayConnectsToTheSocket() throws {
+        let server = try serve()
+        defer { server.stop() }
+        #expect(UnixSocketPolicy.unrestricted.refusal(of: path) == UnixSocketPolicy.forbiddenSocket)
+        let application = try UnixSocket.listen(on: directory + "/app", permissions: .init(mode: 0o1777))
+        #expect(UnixSocketPolicy.unrestricted.refusal(of: directory + "/app") == nil)
+        _ = consume application
+    }
+
     /// A killed node leaves its socket file behind.
     @Test func staleSocketIsReplaced() throws {
         do { _ = try UnixSocket.listen(on: path, permissions: .init()) }

@@ -103,15 +103,4 @@ import Testing
                 "\(start)\(directory["runner"]): \(UnixConnectFailure.outsideRoots)",
             ])
     }
-
-    @Test(arguments: [
-        ("upstream: '127.0.0.1:8091'", true), ("upstream: 'localhost:8091'", true), ("upstream: 'app'", true),
-        ("upstream: '127.0.0.1:8080', mirror: { upstream: 'app' }", true), ("upstream: '127.0.0.1:8080'", false),
-        ("upstream: '192.0.2.1:8091'", false), ("upstream: 'app', auth: ['key']", false),
-    ])
-    func warnsAboutOpenRoutesToTheAdminPort(keys: String, isOpen: Bool) throws {
-        let gateway = try load(Self.file("{ path: '/', \(keys) }", backends: "'127.0.0.1:8091'")).value
-        #expect(try node("workers: 1").warnings(about: gateway).count == (isOpen ? 1 : 0))
-        #expect(try node("adminToken: 'token'").warnings(about: gateway).isEmpty)
-    }
 }

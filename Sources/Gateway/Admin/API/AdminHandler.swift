@@ -11,11 +11,11 @@ package struct AdminHandler: Sendable {
 
     /// - Parameters:
     ///   - allowedHosts: The lowercase host names under which clients may reach the API.
-    ///   - token: The token that gives all rights. If there is none, clients need no token.
+    ///   - token: The token that gives all rights. If there is none, the node's owners have them.
     package init(services: any AdminServices, allowedHosts: Set<String>, token: AdminToken? = nil) {
         self.services = services
         access = AdminAccessControl(
-            fullAccess: token.map { .holders(of: $0) } ?? .everyone, allowedHosts: allowedHosts,
+            fullAccess: token.map { .holders(of: $0) } ?? .owners, allowedHosts: allowedHosts,
             services: services)
     }
 

@@ -16,6 +16,7 @@ package struct AdminRequest: Sendable {
     package var author: String
     /// The identity in the client's certificate, on a listener that requires one.
     package var certificate: ClusterCertificateSubject?
+    package var clientKind: AdminClientKind = .unidentified
     /// Set by the connection on which the client waits for the response.
     package var pending: PendingRequest?
 

@@ -1,3 +1,4 @@
+import Glibc
 import Model
 import Posix
 import Raft
@@ -8,8 +9,8 @@ import TLS
 package struct AdminAccessControl: Sendable {
     /// The clients that have all rights on a listener without a named token.
     package enum FullAccess: Sendable {
-        /// Everyone who can connect, which file permissions, loopback or client certificates restrict.
-        case everyone
+        /// Clients of the kind `owner`, and those with a certificate that the listener has verified.
+        case owners
         /// Those who present the node file's `adminToken`.
         case holders(of: AdminToken)
         case nobody
@@ -18,7 +19,7 @@ package struct AdminAccessControl: Sendable {
     package struct Admission: Sendable {
         package var operation: AdminOperation
         package var parameters: [String: String]
-        /// Nil if the operation is public and the listener requires a token.
+        /// Nil if the client may call the operation without saying who it is.
         package var principal: AdminPrincipal?
     }
 
@@ -37,7 +38,7 @@ package struct AdminAccessControl: Sendable {
 
     var requiresToken: Bool {
         switch fullAccess {
-        case .everyone: false
+        case .owners: false
         case .holders, .nobody: true
         }
     }
@@ -50,13 +51,20 @@ package struct AdminAccessControl: Sendable {
             throw Rejection(response: refusal)
         }
         let (operation, parameters) = try AdminOperation.find(request)
-        if operation.isPublic, requiresToken { return Admission(operation: operation, parameters: parameters) }
+        if isOpen(operation, to: request) { return Admission(operation: operation, parameters: parameters) }
         let principal = try authenticate(request, at: now)
         let requirement = operation.requiredAccess
         let part = parameters["part"] ?? request.query["part"]
         guard requirement.isMet(by: principal.grant, upstream: parameters["upstream"], part: part)
         else { throw Self.forbidden(requirement, for: principal) }
         return Admission(operation: operation, parameters: parameters, principal: principal)
+    }
+
+    private func isOpen(_ operation: AdminOperation, to request: AdminRequest) -> Bool {
+        if requiresToken { return operation.isPublic }
+        if request.isFromOwner { return false }
+        // Prometheus runs as a user of its own. A route, however, would show the metrics to everybody.
+        return operation.isPublic || operation == .getMetrics && request.clientKind == .otherUser
     }
 
     private func authenticate(_ request: AdminRequest, at now: WallTime) throws(Rejection) -> AdminPrincipal {
@@ -75,12 +83,12 @@ package struct AdminAccessControl: Sendable {
                 author: "token \(token.name) from \(request.author)", grant: token.grant, tokenName: token.name)
         }
         switch fullAccess {
-        case .everyone: return unrestricted
+        case .owners:
+            guard request.isFromOwner else { throw Self.refusal(ofStranger: request.clientKind) }
+            return unrestricted
         case .holders: throw Self.unauthorized("the token is missing or wrong", Self.howToSend)
         case .nobody:
-            throw Self.unauthorized(
-                "the token is missing or wrong", "make one with `gwnode tokens create` on a node, and \(Self.howToSend)"
-            )
+            throw Self.unauthorized("the token is missing or wrong", "make one \(Self.howToGetToken)")
         }
     }
 
@@ -106,6 +114,25 @@ package struct AdminAccessControl: Sendable {
     private static let howToSend =
         "send it as Authorization: Bearer TOKEN; gwnode takes --token-file and GWNODE_TOKEN_FILE"
 
+    private static let howToGetToken: String = "with `gwnode tokens create` on a node, and \(howToSend)"
+
+    private static func refusal(ofStranger kind: AdminClientKind) -> Rejection {
+        let alternative: String = "or make a token \(howToGetToken)"
+        switch kind {
+        case .gateway:
+            return unauthorized(
+                "a request that comes through the gateway needs a token", "give its route auth, \(alternative)")
+        case .owner, .otherUser:
+            let user: UInt32 = geteuid()
+            let owners: String = user == 0 ? "root" : "root and the user \(ProcessUser.name(of: user) ?? "\(user)")"
+            return unauthorized("only \(owners) may do this without a token", "use sudo, \(alternative)")
+        case .unidentified:
+            return unauthorized(
+                "the kernel does not tell which user has made this connection, so it needs a token",
+                "set admin to a Unix socket in the node file, \(alternative)")
+        }
+    }
+
     private static func unauthorized(_ detail: String, _ hint: String) -> Rejection {
         var response = AdminResponse.problem(401, detail, hint: hint)
         response.challenge = "Bearer realm=\"gwnode\""
@@ -118,4 +145,8 @@ package struct AdminAccessControl: Sendable {
             403, "the token \(principal.tokenName ?? "") has only the \(principal.grant)",
             "this needs \(requirement)\(advice)")
     }
+}
+
+extension AdminRequest {
+    fileprivate var isFromOwner: Bool { clientKind == .owner || certificate != nil }
 }

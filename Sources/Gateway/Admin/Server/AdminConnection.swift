@@ -61,14 +61,15 @@ package final class AdminConnection {
     package private(set) var deadline: Instant
 
     package init(
-        _ socket: consuming FileDescriptor, author: String, clientPrefix: IPAddress? = nil, tls: AdminServerTLS? = nil,
+        _ socket: consuming FileDescriptor, author: String, kind: AdminClientKind, clientPrefix: IPAddress? = nil,
+        tls: AdminServerTLS? = nil,
         checkAdmission: @escaping AdminRequestReader.AdmissionCheck, at now: Instant
     ) throws(TLSError) {
         self.socket = try AdminSocket(socket, tls, peer: author)
         address = author
         self.clientPrefix = clientPrefix
         idleSince = now
-        reader = AdminRequestReader(author: author, checkAdmission: checkAdmission)
+        reader = AdminRequestReader(author: author, kind: kind, checkAdmission: checkAdmission)
         deadline = now + AdminLimits.headTimeout
     }
 

@@ -2,6 +2,7 @@ import Glibc
 import HTTP
 import Model
 import Posix
+import VirtualIP
 
 final class AdminListener: Sendable {
     /// The address that the socket listens on. If port 0 was requested, this has the port that the kernel chose.
@@ -40,6 +41,7 @@ final class AdminListener: Sendable {
         var author = ""
         /// The client's IPv4 address or IPv6 /64, or nil for a local user on the Unix socket.
         var clientPrefix: IPAddress?
+        var kind: AdminClientKind = .unidentified
     }
 
     /// Accepts one pending connection, or returns nil if there is none.
@@ -49,10 +51,12 @@ final class AdminListener: Sendable {
             var peer = SocketAddress(ip: IPAddress(v4: 0), port: 0)
             guard let accepted = try Socket.accept(from: socket.raw, peer: &peer) else { return nil }
             client = Peer(author: peer.ip.description, clientPrefix: peer.ip.clientPrefix)
+            if endpoint.isLocal { client.kind = AdminClientKind(LocalTCPClient(of: accepted.raw)) }
             return accepted
         case .unix:
             guard let accepted = try UnixSocket.accept(from: socket.raw) else { return nil }
-            client = Peer(author: Self.name(ofUser: UnixSocket.peerUser(of: accepted.raw)), clientPrefix: nil)
+            client = Peer(
+                author: Self.name(ofUser: UnixSocket.peerUser(of: accepted.raw)), clientPrefix: nil, kind: .owner)
             return accepted
         }
     }

@@ -134,7 +134,7 @@ final class AdminLoop: @unchecked Sendable {
     ) -> AdminConnection? {
         do throws(TLSError) {
             return try AdminConnection(
-                socket, author: peer.author, clientPrefix: peer.clientPrefix, tls: tls,
+                socket, author: peer.author, kind: peer.kind, clientPrefix: peer.clientPrefix, tls: tls,
                 checkAdmission: handler.checkAdmission, at: now)
         } catch {
             tls?.logRejection("\(error)", from: peer.author)

@@ -38,13 +38,15 @@ package struct AdminRequestReader {
     var certificate: ClusterCertificateSubject?
     /// Whether any request on this connection has been authenticated.
     package private(set) var isAuthenticated = false
+    private let kind: AdminClientKind
     private let checkAdmission: AdmissionCheck
     private var input: [UInt8] = []
     private var progress = HeadParseProgress()
     private var pending: PendingRequest?
 
-    package init(author: String, checkAdmission: @escaping AdmissionCheck) {
+    package init(author: String, kind: AdminClientKind, checkAdmission: @escaping AdmissionCheck) {
         self.author = author
+        self.kind = kind
         self.checkAdmission = checkAdmission
     }
 
@@ -97,6 +99,7 @@ package struct AdminRequestReader {
         var request = AdminRequest(
             method: head.traits.method, path: path, query: query, fields: apiFields(head, fields), author: author)
         request.certificate = certificate
+        request.clientKind = kind
         switch checkAdmission(request) {
         case .authenticated: isAuthenticated = true
         case .publicEndpoint: break

@@ -5,7 +5,7 @@ import Posix
 
 extension AdminSocketPermissions {
     func resolved() throws(AdminServerError) -> UnixSocket.Permissions {
-        var permissions = UnixSocket.Permissions(mode: mode)
+        var permissions = UnixSocket.Permissions(mode: UnixSocketPolicy.forbidding(mode: mode))
         if let owner {
             guard let entry = getpwnam(owner) else { throw .unknownUserOrGroup("user", owner) }
             permissions.owner = entry.pointee.pw_uid

@@ -27,9 +27,11 @@ public final class HTTPClientSocket {
     private(set) var eof: EOFKind?
 
     /// Starts a non-blocking connect.
-    public init(to address: SocketAddress, from source: IPAddress? = nil) throws(HTTPClientError) {
+    public init(
+        to address: SocketAddress, from source: IPAddress? = nil, as authority: ConnectionAuthority = .relayed
+    ) throws(HTTPClientError) {
         peer = address
-        do throws(SystemError) { socket = try Socket.startConnecting(to: address, from: source) } catch {
+        do throws(SystemError) { socket = try Socket.startConnecting(to: address, from: source, as: authority) } catch {
             throw .unreachable("\(address)", error.code)
         }
     }

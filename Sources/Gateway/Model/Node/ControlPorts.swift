@@ -1,7 +1,7 @@
 import Posix
 
 /// The ports that may trust whoever can reach them: admin APIs without a token, and Raft ports. As a backend, such a
-/// port would be open to every client of the gateway.
+/// port would be open to the clients of a route.
 package struct ControlPorts: Sendable {
     private let addresses: [SocketAddress]
 

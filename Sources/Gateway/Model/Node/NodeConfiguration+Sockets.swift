@@ -5,9 +5,17 @@ extension NodeConfiguration {
     /// The admin addresses of this node and of its peers, which may run on the same machine.
     package var adminAddresses: Set<AdminAddress> { Set([admin] + peers.map(\.admin)) }
 
+    /// The admin ports on this machine that give all rights to the node's user, and so to routes with `auth`.
+    package var trustingAdminPorts: ControlPorts {
+        ControlPorts(adminPortsWithoutCredentials.filter(\.ip.isLoopback))
+    }
+
     package var controlPorts: ControlPorts {
-        let unprotected = adminToken == nil && !adminTLS ? adminAddresses : []
-        return ControlPorts(unprotected.compactMap(\.numericAddress) + peers.compactMap(\.raft.numericAddress))
+        ControlPorts(adminPortsWithoutCredentials + peers.compactMap(\.raft.numericAddress))
+    }
+
+    private var adminPortsWithoutCredentials: [SocketAddress] {
+        adminToken == nil && !adminTLS ? adminAddresses.compactMap(\.numericAddress) : []
     }
 
     /// The Unix sockets that this node may use as backends. Only admin sockets need to be forbidden: the sockets of

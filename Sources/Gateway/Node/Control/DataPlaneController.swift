@@ -249,7 +249,7 @@ package final class DataPlaneController {
             table = dataPlane.nextTable(
                 records: served.backends(withHealthOf: view.state), hasQuorum: view.isLogCurrent,
                 configurationHasChanged: outdated >= .table, oldestAdopted: workers.oldestAdoptedGeneration,
-                socketPolicy: socketPolicy, locality: view.state.backendLocality)
+                socketPolicy: socketPolicy, adminPorts: node.trustingAdminPorts, locality: view.state.backendLocality)
         }
         outdated = .nothing
         // This comes first, so that a recovered backend gets no tunnel while its tunnels are still being closed.

@@ -233,7 +233,7 @@ package final class DataPlaneState: Sendable {
     /// otherwise.
     func nextTable(
         records: [BackendKey: ReplicatedBackendState], hasQuorum: Bool, configurationHasChanged: Bool,
-        oldestAdopted: UInt64, socketPolicy: UnixSocketPolicy, locality: BackendLocality
+        oldestAdopted: UInt64, socketPolicy: UnixSocketPolicy, adminPorts: ControlPorts, locality: BackendLocality
     ) -> RoutingTable? {
         state.withLock { state -> RoutingTable? in
             guard let configuration = state.configuration else { return nil }
@@ -260,7 +260,8 @@ package final class DataPlaneState: Sendable {
                 configuration, generation: state.generation, registry: &state.registry, oldestAdopted: oldestAdopted,
                 securityTable: state.tlsContexts, lastResortBackends: availability.lastResortBackends,
                 consumers: state.consumers,
-                cachePeers: state.cacheNodes, socketPolicy: socketPolicy, isUsable: availability.usable.contains)
+                cachePeers: state.cacheNodes, socketPolicy: socketPolicy, adminPorts: adminPorts,
+                isUsable: availability.usable.contains)
             state.backendCounters = configuration.backendKeys.compactMap { backend in
                 state.registry.runtime(backend).map { (backend, $0) }
             }

@@ -6,6 +6,8 @@ import Posix
 /// A backend's address as the workers see it. Unlike `BackendAddress`, it is copied without reference counting.
 package enum CompiledBackendAddress: Equatable, CustomStringConvertible {
     case tcp(SocketAddress)
+    /// An admin port, reached with the rights of the node's user. Only `CompiledBackend.destination(for:)` returns it.
+    case adminPort(SocketAddress)
     case unix(CompiledUnixSocket)
 
     init(_ address: BackendAddress, _ policy: UnixSocketPolicy) {
@@ -19,7 +21,7 @@ package enum CompiledBackendAddress: Equatable, CustomStringConvertible {
     @inline(__always)
     package var socketAddress: SocketAddress? {
         switch self {
-        case .tcp(let address): address
+        case .tcp(let address), .adminPort(let address): address
         case .unix: nil
         }
     }
@@ -27,7 +29,7 @@ package enum CompiledBackendAddress: Equatable, CustomStringConvertible {
     /// The address as it is configured. Do not use this on the hot path.
     package var configured: BackendAddress {
         switch self {
-        case .tcp(let address): .tcp(address)
+        case .tcp(let address), .adminPort(let address): .tcp(address)
         case .unix(let socket): .unix(socket.path)
         }
     }
@@ -42,6 +44,7 @@ package enum CompiledBackendAddress: Equatable, CustomStringConvertible {
             // This also bounds what still reaches a former primary while this node is cut off.
             Socket.limitUnsentBytes(socket.raw)
             return socket
+        case .adminPort(let address): return try Socket.startConnecting(to: address, as: .user)
         case .unix(let socket): return try socket.connect()
         }
     }
@@ -98,7 +101,7 @@ package struct CompiledUnixSocket: Equatable, @unchecked Sendable {
 extension HeadWriter {
     mutating func write(backend: CompiledBackendAddress) {
         switch backend {
-        case .tcp(let address): write(address)
+        case .tcp(let address), .adminPort(let address): write(address)
         case .unix(let socket):
             write("unix:")
             for byte in socket.path.path.utf8 { write(byte) }

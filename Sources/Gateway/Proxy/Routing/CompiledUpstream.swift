@@ -399,6 +399,8 @@ package struct CompiledBackend {
     package let isUsable: Bool
     /// Whether the backend gets requests only when no primary backend is available.
     package let isBackup: Bool
+    /// Whether the backend is an admin port that gives all rights to the node's user.
+    var isAdminPort: Bool = false
     package let counters: BackendCountersReference
     /// The TLS client for connections to the backend, or nil for plaintext. The routing table keeps it alive.
     package let tlsClient: Unmanaged<TLSClientContext>?
@@ -406,6 +408,20 @@ package struct CompiledBackend {
     /// A small integer that identifies the backend across routing tables. Each worker indexes its connection pools by
     /// it.
     package let runtimeID: UInt32
+
+    /// Whether the request gets the node's rights on an admin port, which takes a client that its route has authenticated.
+    @inline(__always)
+    func grantsAdminRights(to request: UnsafeMutablePointer<Request>) -> Bool {
+        isAdminPort && !request.pointee.isSubrequest && request.pointee.steps.authentication.consumer != nil
+    }
+
+    /// The destination of a new connection for the request. Rights stay with a connection, so a shared one has none.
+    @inline(__always)
+    func destination(for request: UnsafeMutablePointer<Request>) -> CompiledBackendAddress {
+        guard grantsAdminRights(to: request), request.pointee.sharing == .never, let port = address.socketAddress
+        else { return address }
+        return .adminPort(port)
+    }
 }
 
 /// The option that remains for a request when the load balancer finds no available backend.

@@ -52,13 +52,14 @@ package final class RoutingTable: @unchecked Sendable {
     ///   - consumers: The consumers that can authenticate on protected routes.
     ///   - cachePeers: The nodes that fetch cached responses from each other.
     ///   - socketPolicy: The Unix sockets that this node may connect to.
+    ///   - adminPorts: The ports on which authenticated requests get the rights of the node's user.
     ///   - isUsable: Whether a backend accepts requests, given its administrative mode and health verdict.
     package init(
         _ configuration: GatewayConfiguration, generation: UInt64, registry: inout CrossReloadStateRegistry,
         oldestAdopted: UInt64, now: Instant = .now(), securityTable: UpstreamTLSClientTable = .none,
         lastResortBackends: Set<BackendKey> = [], consumers: APIConsumerDirectory = .none,
         cachePeers: CachePeers = .none, socketPolicy: UnixSocketPolicy = .unrestricted,
-        isUsable: (BackendKey) -> Bool
+        adminPorts: ControlPorts = .none, isUsable: (BackendKey) -> Bool
     ) {
         arena = MemoryArena()
         var bound = 0
@@ -81,7 +82,8 @@ package final class RoutingTable: @unchecked Sendable {
                     since: isNew && !lastResortBackends.contains(key) ? .zero : now)
                 return CompiledBackend(
                     address: CompiledBackendAddress(backend.address, socketPolicy), weight: Int32(backend.weight),
-                    isUsable: isUsable, isBackup: backend.isBackup, counters: runtime.counters,
+                    isUsable: isUsable, isBackup: backend.isBackup,
+                    isAdminPort: adminPorts.areReached(by: backend.address), counters: runtime.counters,
                     tlsClient: security.client.map(Unmanaged.passUnretained), version: upstream.version,
                     runtimeID: id)
             }

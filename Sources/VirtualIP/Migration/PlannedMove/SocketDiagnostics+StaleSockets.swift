@@ -23,8 +23,10 @@ extension SocketDiagnostics {
     /// would have responded if it still used the connection.
     private static let ackTimeout: Nanoseconds = .milliseconds(500)
 
-    fileprivate struct SocketInfo {
+    struct SocketInfo {
         var message: inet_diag_msg
+        /// Nil if the kernel reports none, as in TIME-WAIT.
+        var typeOfService: UInt8?
         /// Nil if the kernel reports no `tcp_info`, as in TIME-WAIT.
         var counters: TCPReceiveCounters?
     }
@@ -51,11 +53,11 @@ extension SocketDiagnostics {
         return counters
     }
 
-    private borrowing func info(of flow: TCPFlow) throws(SystemError) -> SocketInfo? {
+    borrowing func info(of flow: TCPFlow) throws(SystemError) -> SocketInfo? {
         var request = inet_diag_req_v2()
         request.sdiag_family = UInt8(flow.local.family)
         request.sdiag_protocol = UInt8(IPPROTO_TCP)
-        request.idiag_ext = 1 << UInt8(INET_DIAG_INFO - 1)
+        request.idiag_ext = 1 << UInt8(INET_DIAG_INFO - 1) | 1 << UInt8(INET_DIAG_TOS - 1)
         request.id = inet_diag_sockid(flow)
         return try response(to: request, SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST)
     }
@@ -119,7 +121,9 @@ extension SocketDiagnostics.SocketInfo {
     fileprivate init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= MemoryLayout<inet_diag_msg>.size else { return nil }
         message = bytes.loadUnaligned(as: inet_diag_msg.self)
-        counters = bytes.dropFirst(netlinkAligned(MemoryLayout<inet_diag_msg>.size)).attribute(UInt32(INET_DIAG_INFO))
+        let attributes = bytes.dropFirst(netlinkAligned(MemoryLayout<inet_diag_msg>.size))
+        typeOfService = attributes.attribute(UInt32(INET_DIAG_TOS))?.first
+        counters = attributes.attribute(UInt32(INET_DIAG_INFO))
             .map { TCPReceiveCounters(tcpInfo: UnsafeRawBufferPointer(rebasing: $0)) }
         counters?.hasUnreadBytes = message.idiag_rqueue > 0
     }

@@ -21,7 +21,9 @@ import Testing
     }
 
     private static func status(_ token: String?) -> AdminRequest {
-        AdminAccessFixture.request(.get, ["v1", "status"], token: token)
+        var request: AdminRequest = AdminAccessFixture.request(.get, ["v1", "status"], token: token)
+        request.clientKind = .owner
+        return request
     }
 
     @Test func tokenIsShownOnceAndNamesItsChanges() throws {
@@ -63,10 +65,10 @@ import Testing
         let shared = try #require(AdminToken("0123456789abcdef"))
         let named = try api.makeToken("ci", .role(.read))
         #expect(admit(Self.status(shared.text), .holders(of: shared)).principal?.grant == .role(.admin))
-        #expect(admit(Self.status(nil), .everyone).principal?.grant == .role(.admin))
-        #expect(admit(Self.status(shared.text), .everyone).principal?.grant == .role(.admin))
+        #expect(admit(Self.status(nil), .owners).principal?.grant == .role(.admin))
+        #expect(admit(Self.status(shared.text), .owners).principal?.grant == .role(.admin))
         #expect(admit(Self.status(shared.text), .nobody).status == 401)
-        for fullAccess in [AdminAccessControl.FullAccess.everyone, .holders(of: shared), .nobody] {
+        for fullAccess in [AdminAccessControl.FullAccess.owners, .holders(of: shared), .nobody] {
             #expect(admit(Self.status(named), fullAccess).principal?.grant == .role(.read))
             #expect(admit(Self.status(named + "x"), fullAccess).status == 401)
         }
@@ -74,10 +76,11 @@ import Testing
 
     @Test func certificateOfRemovedNodeIsRefused() {
         var request = Self.status(nil)
+        request.clientKind = .unidentified
         request.certificate = .node(CertificateNodeName(cluster: "demo", node: 9))
-        #expect(admit(request, .everyone).status == 403)
+        #expect(admit(request, .owners).status == 403)
         request.certificate = .node(CertificateNodeName(cluster: "demo", node: 2))
-        #expect(admit(request, .everyone).status == 200)
+        #expect(admit(request, .owners).status == 200)
     }
 
     @Test func tokenForAnUpstreamLearnsNoOtherNames() throws {

@@ -6,9 +6,18 @@ import Posix
 final class AdminClient {
     private let socket: FileDescriptor
 
-    init(_ address: SocketAddress) throws {
-        socket = try Socket.startConnecting(to: address)
+    init(_ address: SocketAddress, as authority: ConnectionAuthority = .user) throws {
+        socket = try Socket.startConnecting(to: address, as: authority)
         try wait(for: POLLOUT)
+    }
+
+    /// Connects with a socket that belongs to `user`, which needs root.
+    init(_ address: SocketAddress, user: UInt32) throws {
+        let raw: Int32 = Glibc.socket(address.family, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
+        socket = FileDescriptor(owning: raw)
+        guard fchown(raw, user, .max) == 0, address.withSockaddr({ connect(raw, $0, $1) }) == 0 else {
+            throw SystemError("connect as another user")
+        }
     }
 
     init(socketAt path: String) throws {

@@ -17,7 +17,8 @@ final class AdminSocketPair {
         try #require(socketpair(AF_UNIX, type, 0, &ends) == 0)
         client = FileDescriptor(owning: ends[0])
         connection = try AdminConnection(
-            FileDescriptor(owning: ends[1]), author: "127.0.0.1", checkAdmission: admissionCheck, at: start)
+            FileDescriptor(owning: ends[1]), author: "127.0.0.1", kind: .owner, checkAdmission: admissionCheck,
+            at: start)
     }
 
     func send(_ text: String) {

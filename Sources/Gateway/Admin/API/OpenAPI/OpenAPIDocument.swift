@@ -17,7 +17,8 @@ package enum OpenAPIDocument {
                 Any node accepts requests and forwards changes to the leader. Errors are problem details (RFC \
                 9457). 503 with `retryable` means that nothing was changed, 504 that a change may still apply. \
                 `remoteAdmin`, and `admin` with `adminToken`, require a token for all paths except /, /livez and \
-                /readyz. Each operation names the role that it needs. \
+                /readyz. So does a loopback port, except from root and the node's own user; other local users may also \
+                read /metrics. Each operation names the role that it needs. \
                 Later versions may add properties to any document.
                 """,
                 "license": ["name": "Apache-2.0", "identifier": "Apache-2.0"],

@@ -18,6 +18,7 @@ extension Worker where E: ~Copyable {
         at backend: CompiledBackend, _ timeouts: UpstreamTimeouts, _ request: UnsafeMutablePointer<Request>
     ) {
         request.pointee.history.startAttempt(at: backend.address, now, &buffers)
+        if backend.grantsAdminRights(to: request) { request.pointee.sharing = .never }
         if !request.pointee.attempts.needsFreshConnection, let pooled = takePooledConnection(backend, for: request) {
             attachConnection(pooled, request, isReused: true)
             return handleEvent(.connected, request)
@@ -46,7 +47,8 @@ extension Worker where E: ~Copyable {
             usesHTTP2(backend, for: request)
             ? try dialStream(backend, timeouts, for: request)
             : try dial(
-                backend, port: keptPort(of: request), from: sourceAddress(of: request, to: backend),
+                backend, at: backend.destination(for: request), port: keptPort(of: request),
+                from: sourceAddress(of: request, to: backend),
                 tlsPreamble: backend.tlsClient == nil ? .empty : preamble(of: request))
         guard let slot else { return nil }
         if request.pointee.sharing != .shared { makePrivate(slot, for: request) }
@@ -61,15 +63,13 @@ extension Worker where E: ~Copyable {
     ///
     /// - Parameter tlsPreamble: Bytes to send before the TLS handshake.
     private mutating func dial(
-        _ backend: CompiledBackend, port: UInt16?, from source: IPAddress?, tlsPreamble: UnsafeRawBufferPointer
-    )
-        throws(SystemError)
-        -> ConnectionSlot?
-    {
+        _ backend: CompiledBackend, at destination: CompiledBackendAddress, port: UInt16?, from source: IPAddress?,
+        tlsPreamble: UnsafeRawBufferPointer
+    ) throws(SystemError) -> ConnectionSlot? {
         guard connectionBudget.canOpen, let slot = backendConnections.insert(BackendConnection(to: backend)) else {
             return nil
         }
-        var address = backend.address
+        var address = destination
         if let port, let ip = address.socketAddress?.ip { address = .tcp(SocketAddress(ip: ip, port: port)) }
         do throws(SystemError) {
             try engine.connect(slot, to: address, from: source)

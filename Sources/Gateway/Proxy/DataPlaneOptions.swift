@@ -17,6 +17,7 @@ package struct DataPlaneOptions: Sendable {
     package var memory: WorkerMemoryLimits
     package var budget: MemoryBudget = .unlimited
     package var residentBytes: @Sendable () -> Int = { [gauge = MemoryGauge.resident()] in gauge.bytes ?? 0 }
+    package var tcpMemoryLimit: @Sendable () -> TCPMemoryLimit = TCPMemoryLimit.reader()
     package var engine: IOEngineKind
     package var accessLog: AccessLogOptions?
     /// Passes the descriptors of idle client connections to the guard process, so that they survive if this process is

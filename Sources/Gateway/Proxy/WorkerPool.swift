@@ -359,7 +359,8 @@ package final class WorkerPool: Sendable {
         total.cacheCapacityBytes = cache.capacityBytes
         total.buffering = bufferStorage.statistics
         let reading: OverloadManager.Reading = overload.lastReading
-        total.overload.stage = reading.decision.stage
+        (total.overload.memoryStage, total.overload.tcpMemoryStage) = (reading.memoryStage, reading.tcpStage)
+        (total.overload.tcpMemoryBytes, total.overload.tcpMemoryLimitBytes) = (reading.tcpBytes, reading.tcpLimitBytes)
         (total.overload.memoryBytes, total.overload.budgetBytes) = (reading.usedBytes, overload.budget.bytes)
         total.overload.maxConnections = limits.clients
         total.overload.maxBackendConnections = limits.backendConnections

@@ -12,6 +12,11 @@ package final class MemoryGauge: Sendable {
     /// The buffers of all TCP sockets on the machine, including those of other processes and containers.
     package static func machineSockets() -> MemoryGauge { MemoryGauge("/proc/net/sockstat", after: " mem ") }
 
+    /// The most that `machineSockets` may reach. Only the machine's first network namespace has this file.
+    static func machineSocketLimit() -> MemoryGauge {
+        MemoryGauge("/proc/sys/net/ipv4/tcp_mem", after: "\t", occurrence: 2)
+    }
+
     private let descriptor: Int32
     private let label: StaticString
     private let occurrence: Int

@@ -13,7 +13,21 @@ import Testing
             #expect(current.map(\.severity) == [.warning, .degraded])
         }
         #expect(problems.update(statistics, at: .zero + .seconds(11), wallTime: .now()).isEmpty)
-        statistics.stage = .shrinking
+        statistics.memoryStage = .shrinking
         #expect(problems.update(statistics, at: .zero + .seconds(12), wallTime: .now()).map(\.severity) == [.warning])
+    }
+
+    @Test func namesTheKernelsLimitAlsoIfOtherProgramsFillIt() {
+        var (problems, statistics) = (OverloadProblems(), OverloadStatistics())
+        let cases: [(OverloadStage, [ShedReason: UInt64], ClusterProblem.Severity)] = [
+            (.shrinking, [:], .warning), (.aborting, [:], .degraded),
+            (.shrinking, [.refusedForTCPMemory: 1], .degraded),
+        ]
+        for (stage, shed, severity) in cases {
+            (statistics.tcpMemoryStage, statistics.shed) = (stage, shed)
+            let current = problems.update(statistics, at: .zero, wallTime: .now())
+            #expect(current.map(\.severity) == [severity])
+            #expect(current.first?.summary.contains("net.ipv4.tcp_mem") == true)
+        }
     }
 }

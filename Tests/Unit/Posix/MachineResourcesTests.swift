@@ -1,3 +1,4 @@
+import Glibc
 import Posix
 import Testing
 
@@ -30,5 +31,16 @@ import Testing
     @Test func gaugesReadThisMachine() {
         #expect(MemoryGauge.resident().bytes ?? 0 > 1 << 20)
         #expect(MemoryGauge.machineSockets().bytes != nil)
+    }
+
+    @Test func tcpLimitIsTheLastNumberOfTheSetting() {
+        let limit = TCPMemoryLimit.reader()()
+        let setting = (try? readFile("/proc/sys/net/ipv4/tcp_mem", limit: 256)) ?? []
+        if let pages = String(decoding: setting, as: UTF8.self).split(whereSeparator: \.isWhitespace).last {
+            #expect(limit == .known(bytes: (Int(pages) ?? 0) * Int(getpagesize())))
+            #expect(limit.usedBytes(ofMachine: 2, ofProcess: 1) == 2)
+        } else {
+            #expect(limit.bytes > 1 << 20 && limit.usedBytes(ofMachine: 2, ofProcess: 1) == 1)
+        }
     }
 }

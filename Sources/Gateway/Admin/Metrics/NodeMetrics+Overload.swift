@@ -5,6 +5,10 @@ extension NodeMetrics {
         let overload: OverloadStatistics = proxy.overload
         page.gauge("gwnode_memory_bytes", "Memory of the process and its sockets.", overload.memoryBytes)
         page.gauge("gwnode_memory_budget_bytes", "The node's memory budget (limits.memory).", overload.budgetBytes)
+        page.gauge("gwnode_tcp_memory_bytes", "Memory in the queues of TCP sockets.", overload.tcpMemoryBytes)
+        page.gauge(
+            "gwnode_tcp_memory_limit_bytes", "The kernel's limit for TCP sockets (net.ipv4.tcp_mem).",
+            overload.tcpMemoryLimitBytes)
         page.gauge("gwnode_client_connections_limit", "Maximum number of client connections.", overload.maxConnections)
         page.gauge(
             "gwnode_backend_connections_limit", "Maximum number of backend connections.", overload.maxBackendConnections

@@ -27,9 +27,17 @@ package struct OverloadProblems: Sendable {
             let (severity, effect): (ClusterProblem.Severity, String) = Self.effect(of: reason)
             problems[reason.labels.resource] = Self.problem(reason, severity, effect, statistics, since: wallTime)
         }
-        if statistics.stage > .normal, problems["memory"] == nil {
+        if statistics.memoryStage > .normal, problems["memory"] == nil {
             let effect: String = "caches and buffers are smaller, and fewer responses may be compressed"
             problems["memory"] = Self.problem(.idleForMemory, .warning, effect, statistics, since: wallTime)
+        }
+        let tcp: ShedReason = .refusedForTCPMemory
+        // Without any shedding, the memory may belong to other programs, which stall this node's transfers all the same.
+        if statistics.tcpMemoryStage > .normal, problems[tcp.labels.resource] == nil {
+            problems[tcp.labels.resource] = Self.problem(
+                tcp, statistics.tcpMemoryStage == .aborting ? .degraded : .warning,
+                "all programs on the machine share it, and their transfers stall once it is used up", statistics,
+                since: wallTime)
         }
         return problems.values.sorted { $0.subject < $1.subject }
     }
@@ -37,8 +45,10 @@ package struct OverloadProblems: Sendable {
     private static func effect(of reason: ShedReason) -> (ClusterProblem.Severity, String) {
         switch reason {
         case .idleForMemory, .idleForConnections: (.warning, "the oldest idle connections are closed early")
-        case .refusedForMemory: (.degraded, "new requests of the routes that hold the most memory get 503")
-        case .abortedForMemory: (.degraded, "the routes that hold the most memory get 503, and lose stalled transfers")
+        case .refusedForMemory, .refusedForTCPMemory:
+            (.degraded, "new requests of the routes that hold the most memory get 503")
+        case .abortedForMemory, .abortedForTCPMemory:
+            (.degraded, "the routes that hold the most memory get 503, and lose stalled transfers")
         case .connectionLimit: (.degraded, "new connections are reset")
         case .backendConnectionLimit: (.degraded, "requests to the upstreams with the most connections get 503")
         case .queueDelay: (.degraded, "new clients that have waited too long are refused")
@@ -53,6 +63,9 @@ package struct OverloadProblems: Sendable {
             switch reason {
             case .idleForMemory, .refusedForMemory, .abortedForMemory:
                 "memory is short, with a budget of \(statistics.budgetBytes >> 20) MiB (limits.memory)"
+            case .refusedForTCPMemory, .abortedForTCPMemory:
+                "the kernel's memory for TCP is short, with a limit of \(statistics.tcpMemoryLimitBytes >> 20) MiB "
+                    + "(net.ipv4.tcp_mem)"
             case .idleForConnections, .connectionLimit:
                 "clients fill the limit of \(statistics.maxConnections) connections (limits.connections)"
             case .backendConnectionLimit:

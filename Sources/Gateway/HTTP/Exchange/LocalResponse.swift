@@ -139,7 +139,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .queueFull: "too many requests wait already"
         case .queueTimeout: "too many requests are under way, and none ended in time"
         case .bufferUnavailable: "there is no space to buffer the request"
-        case .overloaded(.memory): "the gateway is short of memory (limits.memory)"
+        case .overloaded(.memory): "the gateway is short of memory (limits.memory or net.ipv4.tcp_mem)"
         case .overloaded(.processors): "the gateway is short of processor time"
         case .overloaded(.backendConnections):
             "the gateway has too many backend connections (limits.backendConnections)"

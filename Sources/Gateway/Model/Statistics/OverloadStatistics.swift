@@ -19,6 +19,7 @@ package enum OverloadStage: Int, CaseIterable, Comparable, Sendable {
 /// The ways in which a node sheds load.
 package enum ShedReason: Int, CaseIterable, Sendable {
     case idleForMemory, refusedForMemory, abortedForMemory
+    case refusedForTCPMemory, abortedForTCPMemory
     case idleForConnections, connectionLimit, backendConnectionLimit
     case queueDelay
 
@@ -27,6 +28,8 @@ package enum ShedReason: Int, CaseIterable, Sendable {
         case .idleForMemory: ("memory", "closed-idle")
         case .refusedForMemory: ("memory", "refused")
         case .abortedForMemory: ("memory", "aborted")
+        case .refusedForTCPMemory: ("tcp-memory", "refused")
+        case .abortedForTCPMemory: ("tcp-memory", "aborted")
         case .idleForConnections: ("connections", "closed-idle")
         case .connectionLimit: ("connections", "refused")
         case .backendConnectionLimit: ("backend-connections", "refused")
@@ -37,12 +40,17 @@ package enum ShedReason: Int, CaseIterable, Sendable {
 
 /// How full a node is, and what it has shed since its start.
 package struct OverloadStatistics: Sendable {
-    package var stage: OverloadStage = .normal
+    package var memoryStage: OverloadStage = .normal
     package var memoryBytes: Int = 0
     package var budgetBytes: Int = 0
+    package var tcpMemoryStage: OverloadStage = .normal
+    package var tcpMemoryBytes: Int = 0
+    package var tcpMemoryLimitBytes: Int = 0
     package var maxConnections: Int = 0
     package var maxBackendConnections: Int = 0
     package var shed: [ShedReason: UInt64] = [:]
 
     package init() {}
+
+    package var stage: OverloadStage { max(memoryStage, tcpMemoryStage) }
 }

@@ -12,9 +12,23 @@ struct MemorySurvey {
     private static let stalledBytes: Int = 24 << 10
 
     struct Totals: Sendable {
-        /// The memory of sockets' queues and of pipes, which is not part of the resident set.
-        var kernelBytes: Int = 0
+        /// The memory of sockets' queues, which counts against the kernel's limit for TCP too.
+        var queuedBytes: Int = 0
+        var pipedBytes: Int = 0
         var holdings: [WorkClass: Int] = [:]
+        /// The part of `holdings` that is in sockets' queues.
+        var queueHoldings: [WorkClass: Int] = [:]
+
+        /// The memory that is not part of the resident set.
+        var kernelBytes: Int { queuedBytes + pipedBytes }
+
+        mutating func add(_ other: Totals) {
+            queuedBytes += other.queuedBytes
+            pipedBytes += other.pipedBytes
+            if other.holdings.isEmpty { return }
+            holdings.merge(other.holdings, uniquingKeysWith: +)
+            queueHoldings.merge(other.queueHoldings, uniquingKeysWith: +)
+        }
     }
 
     struct Candidate {
@@ -32,10 +46,11 @@ struct MemorySurvey {
     init<E: Engine & ~Copyable>(of worker: borrowing Worker<E>, following decision: OverloadDecision) {
         for slot in worker.clients.liveSlots where worker.clients[slot].pointee.state != .closed {
             let client: UnsafeMutablePointer<ClientConnection> = worker.clients[slot]
+            let queuedBefore: Int = totals.queuedBytes
             var bytes: Int = measure(slot, in: worker.engine) + Int(client.pointee.longHead.count)
             guard let request: UnsafeMutablePointer<Request> = worker.request(on: client) else {
                 if client.pointee.isActive, decision.stage == .normal { resize(slot, isShrunk: false, in: worker) }
-                addWithoutRequest(slot, bytes: bytes, in: worker)
+                addWithoutRequest(slot, bytes: bytes, queuedBytes: totals.queuedBytes - queuedBefore, in: worker)
                 continue
             }
             let workClass: WorkClass = WorkClass(request)
@@ -54,7 +69,9 @@ struct MemorySurvey {
             }
             let isQuiet: Bool = workClass.kind == .download && bytes < Self.stalledBytes
             let holder: WorkClass = isQuiet ? WorkClass(request, kind: .stream) : workClass
-            add(Candidate(slot: slot, workClass: holder, bytes: bytes, since: request.pointee.startedAt))
+            add(
+                Candidate(slot: slot, workClass: holder, bytes: bytes, since: request.pointee.startedAt),
+                queuedBytes: totals.queuedBytes - queuedBefore)
         }
         guard decision.stage == .normal else { return }
         for slot in worker.backendConnections.liveSlots where worker.backendConnections[slot].pointee.state != .closed {
@@ -67,17 +84,18 @@ struct MemorySurvey {
     {
         let processBytes: Int = Self.slotBytes + engine.heldBytes(slot)
         guard engine.findStream(slot) == nil else { return processBytes }
-        var kernelBytes: Int = Socket.queuedMemory(engine.descriptor(slot))
-        if engine.isSpliceBlockedOnTarget(slot) {
-            kernelBytes += Int(min(engine.unsplicedBytes(slot), UInt64(SpliceTable.pipeCapacity)))
-        }
-        totals.kernelBytes += kernelBytes
-        return processBytes + kernelBytes + Self.socketBytes
+        let queuedBytes: Int = Socket.queuedMemory(engine.descriptor(slot))
+        let pipedBytes: Int =
+            engine.isSpliceBlockedOnTarget(slot)
+            ? Int(min(engine.unsplicedBytes(slot), UInt64(SpliceTable.pipeCapacity))) : 0
+        totals.queuedBytes += queuedBytes
+        totals.pipedBytes += pipedBytes
+        return processBytes + queuedBytes + pipedBytes + Self.socketBytes
     }
 
     /// Unsent output counts as a download, and ends by a reset, because a graceful close would leave it in the kernel.
     private mutating func addWithoutRequest<E: Engine & ~Copyable>(
-        _ slot: ConnectionSlot, bytes: Int, in worker: borrowing Worker<E>
+        _ slot: ConnectionSlot, bytes: Int, queuedBytes: Int, in worker: borrowing Worker<E>
     ) {
         let client: UnsafeMutablePointer<ClientConnection> = worker.clients[slot]
         let descriptor: Int32 = worker.engine.descriptor(slot)
@@ -86,10 +104,13 @@ struct MemorySurvey {
         guard isSending || client.pointee.isIdle else { return }
         let route: UInt = worker.clients[client.pointee.isStream ? client.pointee.parent : slot].pointee.lastRoute
         let workClass: WorkClass = isSending ? WorkClass(.download, route: route) : .idle
-        add(Candidate(slot: slot, workClass: workClass, bytes: bytes, since: client.pointee.timerSetAt))
+        add(
+            Candidate(slot: slot, workClass: workClass, bytes: bytes, since: client.pointee.timerSetAt),
+            queuedBytes: queuedBytes)
     }
 
-    private mutating func add(_ candidate: Candidate) {
+    private mutating func add(_ candidate: Candidate, queuedBytes: Int) {
+        if queuedBytes > 0 { totals.queueHoldings[candidate.workClass, default: 0] += queuedBytes }
         totals.holdings[candidate.workClass, default: 0] += candidate.bytes
         if candidate.workClass == .idle {
             idle.append(candidate)

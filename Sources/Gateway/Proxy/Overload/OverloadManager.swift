@@ -9,6 +9,11 @@ package final class OverloadManager: Sendable {
     struct Reading: Sendable {
         var decision: OverloadDecision = OverloadDecision()
         var usedBytes: Int = 0
+        /// The stage of the node's budget. Caches and compressors follow only this, because they hold no TCP memory.
+        var memoryStage: OverloadStage = .normal
+        var tcpBytes: Int = 0
+        var tcpLimitBytes: Int = 0
+        var tcpStage: OverloadStage = .normal
         /// False while all TCP sockets of the machine together hold too little to matter.
         var needsSurveys: Bool = false
         /// Whether the first stage would be reached if all those sockets were this node's.
@@ -29,6 +34,7 @@ package final class OverloadManager: Sendable {
     private let files: FileStore
     private let workers: [WorkerHandle]
     private let residentBytes: @Sendable () -> Int
+    private let tcpMemoryLimit: @Sendable () -> TCPMemoryLimit
     private let machineSockets: MemoryGauge = .machineSockets()
     private let state: WorkerLock<State>
 
@@ -37,6 +43,7 @@ package final class OverloadManager: Sendable {
         cache = options.cache
         files = options.files
         residentBytes = options.residentBytes
+        tcpMemoryLimit = options.tcpMemoryLimit
         self.workers = workers
         state = WorkerLock(State(policy: OverloadPolicy(budget), surveys: workers.map { _ in MemorySurvey.Totals() }))
     }
@@ -55,35 +62,45 @@ package final class OverloadManager: Sendable {
         if now < last.validUntil { return last }
         let sockets: Int = workers.reduce(0) { $0 + $1.counters.pointee.openSockets }
         let baseBytes: Int = residentBytes() + sockets * MemorySurvey.socketBytes
-        let machineBytes: Int = machineSockets.bytes ?? budget.bytes
+        let (machineBytes, tcpLimit): (Int?, TCPMemoryLimit) = (machineSockets.bytes, tcpMemoryLimit())
         return state.withLock { state in
             state.reading = evaluate(
-                &state, baseBytes: baseBytes + state.replacedBytes, machineBytes: machineBytes, at: now)
+                &state, baseBytes: baseBytes + state.replacedBytes, machineBytes: machineBytes, tcpLimit, at: now)
             return state.reading
         }
     }
 
-    private func evaluate(_ state: inout State, baseBytes: Int, machineBytes: Int, at now: Instant) -> Reading {
+    private func evaluate(
+        _ state: inout State, baseBytes: Int, machineBytes: Int?, _ tcpLimit: TCPMemoryLimit, at now: Instant
+    ) -> Reading {
         var reading: Reading = Reading()
         let cachedBytes: Int = cache.byteCount
-        reading.isUrgent = baseBytes + machineBytes >= state.policy.threshold(of: .shrinking, cachedBytes: cachedBytes)
-        reading.needsSurveys = reading.isUrgent || machineBytes > budget.bytes / 100
-        reading.usedBytes = state.surveys.reduce(baseBytes) { $0 + $1.kernelBytes }
-        var holdings: [WorkClass: Int] = [:]
-        for survey in state.surveys where !survey.holdings.isEmpty {
-            holdings.merge(survey.holdings, uniquingKeysWith: +)
-        }
-        reading.decision = state.policy.decide(
-            usedBytes: reading.usedBytes, cachedBytes: cachedBytes, holdings: holdings, at: now)
-        // The next reading comes before a link of 10 GB/s could fill the rest of the budget.
-        let fillTime: Nanoseconds = Nanoseconds(UInt64(max(budget.bytes - reading.usedBytes, 0)) / 10)
+        let upperBound: Int = machineBytes ?? budget.bytes
+        reading.isUrgent = state.policy.isShort(
+            usedBytes: baseBytes + upperBound, cachedBytes: cachedBytes, tcpBytes: upperBound,
+            tcpLimitBytes: tcpLimit.bytes)
+        reading.needsSurveys = reading.isUrgent || upperBound > budget.bytes / 100
+        var totals: MemorySurvey.Totals = MemorySurvey.Totals()
+        for survey in state.surveys { totals.add(survey) }
+        reading.usedBytes = baseBytes + totals.kernelBytes
+        reading.tcpBytes = tcpLimit.usedBytes(ofMachine: machineBytes, ofProcess: totals.queuedBytes)
+        reading.tcpLimitBytes = tcpLimit.bytes
+        let memory: OverloadDecision = state.policy.decide(
+            usedBytes: reading.usedBytes, cachedBytes: cachedBytes, holdings: totals.holdings, at: now)
+        let tcp: OverloadDecision = state.policy.decide(
+            tcpBytes: reading.tcpBytes, limitBytes: tcpLimit.bytes, holdings: totals.queueHoldings, at: now)
+        (reading.decision, reading.memoryStage, reading.tcpStage) = (memory.merging(tcp: tcp), memory.stage, tcp.stage)
+        // The next reading comes before a link of 10 GB/s could fill the rest of the budget. For TCP memory 1 GB/s is
+        // assumed, because exceeding it only stalls transfers until that reading.
+        let fillTime: Nanoseconds = Nanoseconds(
+            UInt64(max(min((budget.bytes - reading.usedBytes) / 10, tcpLimit.bytes - reading.tcpBytes), 0)))
         reading.validUntil = now + min(max(fillTime, .milliseconds(5)), .seconds(1))
         return reading
     }
 
     /// Resizes the caches for the current stage, and returns free memory to the kernel. Call this periodically.
     package func reclaimMemory(at now: Instant) {
-        let isShrinking: Bool = reading(at: now).decision.stage >= .shrinking
+        let isShrinking: Bool = reading(at: now).memoryStage >= .shrinking
         cache.setLimit(isShrinking ? budget.shrunkCacheBytes : cache.capacityBytes)
         if isShrinking { files.shrink() }
         trimHeap(unlessWithin: isShrinking ? .milliseconds(200) : .seconds(5), at: now)

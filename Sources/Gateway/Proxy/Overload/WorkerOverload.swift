@@ -13,6 +13,7 @@ struct WorkerOverload {
     private var queueDelay: QueueDelayPolicy = QueueDelayPolicy()
     private var compression: CompressionBreaker = CompressionBreaker()
     private(set) var decision: OverloadDecision = OverloadDecision()
+    private var memoryStage: OverloadStage = .normal
     private(set) var nextCheck: Instant = .zero
     private var nextSurvey: Instant = .zero
     private var nextEviction: Instant = .zero
@@ -27,6 +28,8 @@ struct WorkerOverload {
     }
 
     func count(_ reason: ShedReason) { counters.pointee.shed[reason].pointee.increase() }
+
+    func countAbort() { count(decision.isForTCPMemory ? .abortedForTCPMemory : .abortedForMemory) }
 
     func countIfAtBackendLimit(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.exchange.localResponse == .overloaded(.backendConnections) { count(.backendConnectionLimit) }
@@ -44,7 +47,7 @@ struct WorkerOverload {
     /// Adopts the node's decision, and returns whether the worker has to survey its clients.
     mutating func check(hasClients: Bool, at now: Instant) -> Bool {
         let reading: OverloadManager.Reading = manager.reading(at: now)
-        (decision, nextCheck) = (reading.decision, reading.validUntil)
+        (decision, memoryStage, nextCheck) = (reading.decision, reading.memoryStage, reading.validUntil)
         if hasClients || needsFinalSurvey { hadClientsAt = now }
         return now >= nextSurvey && (hasClients && reading.needsSurveys || needsFinalSurvey)
     }
@@ -55,9 +58,9 @@ struct WorkerOverload {
         manager.record(isNeeded ? survey.totals : MemorySurvey.Totals(), ofWorker: worker)
         let now: Instant = .now()
         // Nobody is shed for memory that is already free.
-        if decision.stage >= .closingIdle { manager.trimHeap(unlessWithin: .milliseconds(100), at: now) }
+        if memoryStage >= .closingIdle { manager.trimHeap(unlessWithin: .milliseconds(100), at: now) }
         let reading: OverloadManager.Reading = manager.reading(at: now)
-        decision = reading.decision
+        (decision, memoryStage) = (reading.decision, reading.memoryStage)
         // Surveys take about 1 % of the worker's time, and 10 % near the budget. Their cost is estimated, because a
         // worker that was preempted during one must not pause for longer.
         nextSurvey = now + .microseconds(UInt64(counters.pointee.openSockets)) * (reading.isUrgent ? 5 : 50)
@@ -75,7 +78,7 @@ struct WorkerOverload {
     /// Returns how many responses may be compressed at once. A single compressor is no threat to the budget.
     func maxCompressors(at now: Instant) -> Int {
         if compression.isOpen(at: now) || queueDelay.isShedding(at: now) { return 0 }
-        return decision.stage >= .skippingCompression ? 1 : .max
+        return memoryStage >= .skippingCompression ? 1 : .max
     }
 
     mutating func recordCompressed(_ request: UnsafeMutablePointer<Request>, at now: Instant) {
@@ -142,7 +145,7 @@ struct WorkerOverload {
     @inline(never)
     private func refuses(_ workClass: WorkClass) -> Bool {
         guard decision.heavyClasses.contains(workClass) else { return false }
-        count(.refusedForMemory)
+        count(decision.isForTCPMemory ? .refusedForTCPMemory : .refusedForMemory)
         return true
     }
 }

@@ -35,7 +35,7 @@ extension Worker where E: ~Copyable {
 
     private mutating func abortForMemory(_ slot: ConnectionSlot) {
         guard clients[slot].pointee.state != .closed else { return }
-        overload.count(.abortedForMemory)
+        overload.countAbort()
         guard let request = request(on: clients[slot]) else { return closeClient(slot, .reset) }
         perform(request.pointee.exchange.abortForMemory(), request)
     }

@@ -19,7 +19,7 @@ import Testing
 
         init(
             limits: ConnectionLimits = TestGateway.limits, workers: Int = 1, page: String = "ok",
-            budget: Int = 32_000_000
+            budget: Int = 32_000_000, tcpLimit: Int = 1 << 40
         ) throws {
             backend = try TestBackend(responding: { request in
                 request["Accept"] == "text/event-stream"
@@ -29,6 +29,7 @@ import Testing
             var options = DataPlaneOptions(workers: workers, limits: limits)
             options.budget = MemoryBudget(NodeLimits(memory: budget), machineBytes: nil)
             options.residentBytes = { [resident] in resident.value.load(ordering: .relaxed) * budget / 100 }
+            options.tcpMemoryLimit = { .assumed(bytes: tcpLimit) }
             var configuration = TestGateway.configuration([backend.address])
             configuration.routes.append(Route(path: "/other", upstream: "other"))
             configuration.upstreams.append(configuration.upstreams[0])
@@ -99,6 +100,19 @@ import Testing
         let aborted = try #require(uploads.first { $0.hasInput(withinMilliseconds: 0) })
         #expect(try aborted.readMessage().status == 503)
         #expect(try node.finish(oldest).text == "ok")
+    }
+
+    @Test func stalledDownloadsAreShedBeforeTCPMemoryEnds() throws {
+        let node = try Node(page: String(repeating: "a", count: 8 << 20), budget: 8_000_000_000, tcpLimit: 1 << 20)
+        var stalled: [TestSocket] = []
+        for _ in 0..<16 {
+            stalled.append(try node.gateway.connect())
+            try stalled.last?.send("GET / HTTP/1.1\r\nHost: test\r\n\r\n")
+        }
+        #expect(node.gateway.wait { node.shed(.abortedForTCPMemory) + node.shed(.refusedForTCPMemory) > 0 })
+        let overload = node.gateway.pool.statistics.overload
+        #expect(overload.memoryStage == .normal && overload.shed[.abortedForMemory] ?? 0 == 0)
+        withExtendedLifetime(stalled) {}
     }
 
     @Test func oldestIdleConnectionMakesRoomForNewClients() throws {

@@ -57,4 +57,29 @@ import Testing
         let chosen = MemoryBudget(NodeLimits(cacheBytes: 4 << 30), machineBytes: 8 << 30)
         #expect(chosen.bytes == 7 << 30 && chosen.shrunkCacheBytes == 4 << 30)
     }
+
+    private func decide(tcp used: Int, _ holdings: [WorkClass: Int] = [:]) -> OverloadDecision {
+        var policy = OverloadPolicy(.unlimited)
+        return policy.decide(
+            tcpBytes: used * Self.megabyte, limitBytes: 100 * Self.megabyte,
+            holdings: holdings.mapValues { $0 * Self.megabyte }, at: start)
+    }
+
+    @Test func tcpMemoryIsASecondBudget() {
+        let stages = [59, 60, 79, 80, 90].map { decide(used: 10).merging(tcp: decide(tcp: $0, [uploads: 50])).stage }
+        #expect(stages == [.normal, .shrinking, .shrinking, .refusing, .aborting])
+        #expect(decide(tcp: 93, [uploads: 50]).abortShare == 0.1)
+    }
+
+    @Test func nobodyIsShedForTheSocketsOfOtherPrograms() {
+        #expect(decide(used: 10).merging(tcp: decide(tcp: 100, [uploads: 5])) == decide(used: 10))
+    }
+
+    @Test func theScarcerBudgetChoosesTheClasses() {
+        let downloads = WorkClass(.download, route: 2)
+        let tcp = decide(tcp: 85, [uploads: 50])
+        let chosen = [65, 85, 95].map { decide(used: $0, [downloads: 50]).merging(tcp: tcp).heavyClasses }
+        #expect(chosen == [[uploads], [uploads, downloads], [downloads]])
+        #expect(decide(used: 150).merging(tcp: tcp) == tcp)
+    }
 }

@@ -1,7 +1,9 @@
+import CLinux
 import FoundationEssentials
 import Glibc
 import Ports
 import Posix
+import Synchronization
 import Testing
 import Waiting
 
@@ -90,6 +92,72 @@ extension ClusterTests {
             proxy.signal(SIGINT)
             #expect(proxy.wait() == .exited(status: 0), "\(fixture.output)")
             withExtendedLifetime(client) {}
+        }
+
+        /// A blocking socket whose reads tell an orderly end from a reset.
+        private final class Peer {
+            private let socket: FileDescriptor
+
+            init(owning raw: Int32) {
+                socket = FileDescriptor(owning: raw)
+                var timeout = timeval(tv_sec: 30, tv_usec: 0)
+                setsockopt(raw, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
+            }
+
+            static func connect(to address: SocketAddress) -> Peer? {
+                let peer = Peer(
+                    owning: Glibc.socket(address.family, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0))
+                return address.withSockaddr { Glibc.connect(peer.socket.raw, $0, $1) } == 0 ? peer : nil
+            }
+
+            func send(_ text: String) { _ = Glibc.send(socket.raw, text, text.utf8.count, Int32(MSG_NOSIGNAL)) }
+            func finish() { shutdown(socket.raw, Int32(SHUT_WR)) }
+
+            /// Reads up to `suffix` and returns nil, or else returns the error of the end, which is 0 for a FIN.
+            func read(until suffix: String? = nil) -> Int32? {
+                var (text, byte): (String, UInt8) = ("", 0)
+                while suffix.map({ text.hasSuffix($0) }) != true {
+                    let count = retryingOnInterrupt { recv(socket.raw, &byte, 1, 0) }
+                    guard count == 1 else { return count == 0 ? 0 : errno }
+                    text.unicodeScalars.append(Unicode.Scalar(byte))
+                }
+                return nil
+            }
+        }
+
+        enum Stream: CaseIterable { case tcp, upgrade, http10 }
+
+        @Test(arguments: Stream.allCases, [true, false])
+        func onlyACompleteStreamEndsWithFIN(_ stream: Stream, isKilled: Bool) throws {
+            let fixture = try ProxyFixture(backends: 0)
+            let acceptor = try Acceptor(backlog: 16)
+            let accepted = Lock<[Int32]>([])
+            defer { acceptor.stop() }
+            try acceptor.serve { connection in
+                // Health checks connect too, but send nothing.
+                var byte: UInt8 = 0
+                if recv(connection, &byte, 1, Int32(MSG_PEEK)) == 1 {
+                    accepted.withLock { $0.append(connection) }
+                } else {
+                    close(connection)
+                }
+            }
+            let arguments = ["proxy", "--listen", "\(fixture.listen)", "--to", "\(acceptor.address)"]
+            let proxy = try fixture.start(arguments + (stream == .tcp ? ["--tcp"] : []))
+            try #require(eventually { fixture.output.contains("Dashboard: ") ? true : nil } == true)
+            let client = try #require(eventually { Peer.connect(to: fixture.listen) })
+            let upgrade = "Connection: upgrade\r\nUpgrade: raw\r\n\r\n"
+            client.send(stream == .upgrade ? "GET / HTTP/1.1\r\nHost: a\r\n\(upgrade)" : "GET / HTTP/1.0\r\n\r\n")
+            let connection = eventually { accepted.withLock { $0.first } }
+            let backend = Peer(owning: try #require(connection))
+            try #require(backend.read(until: "\r\n\r\n") == nil)
+            backend.send((stream == .upgrade ? "HTTP/1.1 101 OK\r\n\(upgrade)" : "HTTP/1.1 200 OK\r\n\r\n") + "half")
+            try #require(client.read(until: "half") == nil)
+
+            if isKilled { proxy.signal(SIGKILL) } else { backend.finish() }
+            #expect(client.read() == (isKilled ? ECONNRESET : 0))
+            client.finish()
+            if stream != .http10 { #expect(backend.read() == (isKilled ? ECONNRESET : 0)) }
         }
 
         @Test func backendMayStartAfterProxy() throws {

@@ -163,6 +163,20 @@ extension ClientConnection {
         return Int(current &- acknowledgedAtCheck)
     }
 
+    /// The kernel would close a killed process's socket with a FIN, which passes for the end of a stream without a
+    /// length. An HTTP/2 stream has a frame for its end.
+    mutating func resetOnKill(_ descriptor: Int32) {
+        if resetsOnKill || isStream { return }
+        Socket.resetOnClose(descriptor)
+        resetsOnKill = true
+    }
+
+    /// Lets the socket end with a FIN again. The kernel must have all output by now.
+    mutating func finishOnKill(_ descriptor: Int32) {
+        if resetsOnKill { Socket.finishOnClose(descriptor) }
+        resetsOnKill = false
+    }
+
     /// Lets the client's HTTP/1 session choose the response's framing and whether the connection stays open.
     @inline(__always)
     mutating func decideResponseFraming(

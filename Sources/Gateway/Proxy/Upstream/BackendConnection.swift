@@ -50,6 +50,8 @@ struct BackendConnection {
     var isForAuthOnly = false
     /// Whether the socket is bound to the virtual address of a tunnel's client. Such a connection is never pooled.
     var isFromVirtualAddress = false
+    /// Whether the socket of a tunnel sends an RST instead of a FIN if this process is killed.
+    var resetsOnKill: Bool = false
     /// Whether the backend may have authenticated the connection as one client's. It is then never pooled.
     var isPrivate = false
     /// Whether an NTLM challenge has been put back until the request is sent completely.
@@ -179,5 +181,14 @@ extension Slab<BackendConnection, ConnectionSlot> {
     func virtualConnection(of request: UnsafeMutablePointer<Request>?) -> ConnectionSlot? {
         guard let slot = request?.pointee.backendConnection, slot != .none else { return nil }
         return self[slot].pointee.isFromVirtualAddress ? slot : nil
+    }
+}
+
+extension BackendConnection {
+    /// Keeps the backend from taking a tunnel that a kill has cut for a complete stream.
+    mutating func resetOnKill(_ descriptor: Int32) {
+        if isStream { return }
+        Socket.resetOnClose(descriptor)
+        resetsOnKill = true
     }
 }

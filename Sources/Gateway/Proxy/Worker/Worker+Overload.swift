@@ -29,7 +29,7 @@ extension Worker where E: ~Copyable {
     private mutating func closeIdleClient(_ slot: ConnectionSlot, for reason: ShedReason) {
         overload.count(reason)
         if clients[slot].pointee.isTCP { return refuseTCPConnection(slot, .overloaded) }
-        if clients[slot].pointee.resetsOnKill { Socket.finishOnClose(engine.descriptor(slot)) }
+        clients[slot].pointee.finishOnKill(engine.descriptor(slot))
         closeClient(slot, .graceful)
     }
 

@@ -199,7 +199,7 @@ extension Worker where E: ~Copyable {
             http2Pool.removeQueuedStream(slot, in: backendConnections)
             return freeBackendSlot(slot)
         }
-        if connection.pointee.isFromVirtualAddress, mode == .graceful { Socket.finishOnClose(engine.descriptor(slot)) }
+        if connection.pointee.resetsOnKill, mode == .graceful { Socket.finishOnClose(engine.descriptor(slot)) }
         engine.close(slot, mode)
     }
 

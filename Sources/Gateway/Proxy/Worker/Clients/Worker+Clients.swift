@@ -70,10 +70,13 @@ extension Worker where E: ~Copyable {
     mutating func closeClientGracefully(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         assertInvariant(client.pointee.request == .none, "the request must end before its connection")
         storeScanner.withdraw(slot, client)
-        if client.pointee.resetsOnKill { Socket.finishOnClose(engine.descriptor(slot)) }
+        if client.pointee.resetsOnKill {
+            engine.flushSends(slot)
+            if engine.unsentBytes(slot) == 0 { client.pointee.finishOnKill(engine.descriptor(slot)) }
+        }
         let isDone =
             client.pointee.isStream || client.pointee.session.isRequestRead && !engine.mayHaveInput(slot)
-        if isDone || client.pointee.session.clientEnded {
+        if isDone || client.pointee.session.clientEnded, !client.pointee.resetsOnKill {
             client.pointee.state = .closing
             if client.pointee.isStream {
                 setTimer(.linger, slot, options.timings.linger)

@@ -72,6 +72,9 @@ extension Worker where E: ~Copyable {
         _ head: ResponseHead, of source: UnsafeRawBufferPointer, in buffer: ResponseHeadBuffer,
         _ responseFraming: HTTP1Session.ResponseFraming, _ request: UnsafeMutablePointer<Request>
     ) -> UnsafeMutableRawBufferPointer? {
+        if responseFraming.framing == .untilClose {
+            clients[request.pointee.client].pointee.resetOnKill(engine.descriptor(request.pointee.client))
+        }
         let editor = ResponseHeadEditor(request, tables.current, isForPeer: servesPeers)
         var edits = AddedHeaderLines()
         if !servesPeers { edits.add(request.pointee.stickyCookieField) }

@@ -122,7 +122,6 @@ extension Worker where E: ~Copyable {
         let connection = backendConnections[backendSlot]
         connection.pointee.request = request.pointee.slot
         connection.pointee.isFromVirtualAddress = virtualAddress(of: slot, toReach: address) == tunnel.backend.local.ip
-        if !connection.pointee.isFromVirtualAddress { Socket.finishOnClose(tunnel.backend.socket.descriptor) }
         engine.markTunnel(slot)
         tunnel.client.socket.unread.withUnsafeBytes { engine.unreadFromSocket(slot, $0) }
         tunnel.backend.socket.unread.withUnsafeBytes { engine.unread(backendSlot, $0) }

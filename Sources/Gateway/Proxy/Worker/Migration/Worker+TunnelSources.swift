@@ -47,22 +47,14 @@ extension Worker where E: ~Copyable {
                 hasMovableSockets(request) && !client.pointee.isSecure ? .movable : .resettable
             storeScanner.recordActivity()
         }
-        // A killed gateway's FIN can leave before the guard has closed the gate.
-        if client.pointee.isTCP { resetOnKill(slot) }
-        if client.pointee.tunnelMobility != .none {
-            // The guard gets the sockets only with a later scan.
-            resetOnKill(slot)
-            Socket.resetOnClose(engine.descriptor(backendSlot))
+        // Only a WebSocket marks its own end. The guard gets the sockets of a movable tunnel only with a later scan.
+        if client.pointee.webSocketFrames == nil || client.pointee.tunnelMobility != .none {
+            client.pointee.resetOnKill(engine.descriptor(slot))
+            backendConnections[backendSlot].pointee.resetOnKill(engine.descriptor(backendSlot))
         }
         client.pointee.isTunnelEnding =
             migration.isDeparting && migration.departure?.endsStreams == true && isMovingAway(slot)
             && !followsDeparture(request)
-    }
-
-    /// The kernel would close a killed process's socket with a FIN, which passes for the end of the stream.
-    private func resetOnKill(_ slot: ConnectionSlot) {
-        if !clients[slot].pointee.resetsOnKill { Socket.resetOnClose(engine.descriptor(slot)) }
-        clients[slot].pointee.resetsOnKill = true
     }
 
     func origin(of request: UnsafeMutablePointer<Request>) -> TunnelOrigin {

@@ -19,7 +19,12 @@ package struct MachineResources: Equatable, Sendable {
 
         var limits: [Int] = numbers(in: "/proc/meminfo").prefix(1).map { kibibytes in kibibytes << 10 }
         limits += unified.flatMap { numbers(in: "\($0)/memory.max") + numbers(in: "\($0)/memory.high") }
-        limits += Self.groups(of: "memory", in: membership).flatMap { numbers(in: "\($0)/memory.limit_in_bytes") }
+        for group in Self.groups(of: "memory", in: membership) {
+            limits += numbers(in: "\(group)/memory.limit_in_bytes")
+            // This limit includes the ancestors that a container cannot see.
+            let words: [Substring] = (read("\(group)/memory.stat") ?? "").split(whereSeparator: \.isWhitespace)
+            limits += words.drop { $0 != "hierarchical_memory_limit" }.prefix(2).compactMap { Int($0) }
+        }
         memoryBytes = limits.min()
 
         var quotas: [[Int]] = unified.map { numbers(in: "\($0)/cpu.max") }

@@ -28,6 +28,14 @@ import Testing
         #expect(resources.memoryBytes == 3000 && resources.processorQuota == expected)
     }
 
+    @Test func versionOneReportsTheLimitOfAHiddenAncestor() {
+        let statistics = "cache 1\nhierarchical_memory_limit 3000\nhierarchical_memsw_limit 2\ntotal_cache 1"
+        let resources = read(
+            "4:memory:/pod/1\n",
+            ["memory/memory.limit_in_bytes": "9223372036854771712", "memory/memory.stat": statistics])
+        #expect(resources.memoryBytes == 3000)
+    }
+
     @Test func gaugesReadThisMachine() {
         #expect(MemoryGauge.resident().bytes ?? 0 > 1 << 20)
         #expect(MemoryGauge.machineSockets().bytes != nil)

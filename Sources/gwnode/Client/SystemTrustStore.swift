@@ -4,9 +4,10 @@ import Glibc
 /// archive ships Debian's build, so other distributions need an explicit path.
 enum SystemTrustStore {
     private static let debianDirectory = "/usr/lib/ssl"
-    /// The locations of the CA bundle on Red Hat, SUSE and Alpine systems.
+    /// The locations of the CA bundle on Red Hat, Fedora, SUSE and Alpine systems.
     private static let bundlePaths = [
-        "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/certs/ca-certificates.crt",
+        "/etc/pki/tls/certs/ca-bundle.crt", "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+        "/etc/ssl/ca-bundle.pem", "/etc/ssl/certs/ca-certificates.crt",
     ]
 
     /// Points SSL_CERT_FILE at this distribution's CA bundle, unless Debian's directory exists or the operator has chosen

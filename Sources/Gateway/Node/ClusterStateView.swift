@@ -120,7 +120,7 @@ extension NodeReport {
             pid: getpid(), version: gwnodeVersion, role: view.map { NodeRole($0.raft.role) } ?? .follower,
             term: view?.raft.term ?? .zero, commitIndex: view?.raft.commit ?? .zero,
             appliedIndex: view?.displayed.applied ?? .zero, heldAddresses: view?.heldAddresses ?? [],
-            fence: view?.fence ?? .lease, guardIdentity: view?.guardIdentity, engine: dataPlane.engine,
+            fence: view?.fence ?? .lease, guardIdentity: view?.guardIdentity, engine: dataPlane.engine.withLock { $0 },
             noticeKey: view?.noticeKey ?? ReleaseNoticeSigningKey(first: 0, second: 0),
             activeRequests: dataPlane.activeRequests,
             movedConnections: view?.movedConnections ?? MigratedConnectionCounts(),

@@ -74,7 +74,7 @@ package final class GatewayNode: Sendable {
         let cacheSecret = PreSharedKey.random()
         proxy.peerCacheServer = try? TLSServerContext(cacheSecret)
         let dataPlane = DataPlaneState(
-            roundRobinOffset: Int(configuration.node.id.number) - 1, workers: proxy.workers, engine: proxy.engine)
+            roundRobinOffset: Int(configuration.node.id.number) - 1, workers: proxy.workers)
         dataPlane.reportExtension.update { [hasPeerCache = proxy.peerCacheServer != nil] in
             ($0.isWitness, $0.timing, $0.confirmsChanges) = (
                 configuration.isWitness, configuration.timing.rawValue, true
@@ -86,6 +86,7 @@ package final class GatewayNode: Sendable {
         let workers = try StartupError.wrap { [proxy] () throws(SystemError) in
             try WorkerPool(proxy, table: dataPlane.emptyTable())
         }
+        dataPlane.engine.withLock { $0 = workers.engine }
         if workers.engine == .epoll, configuration.virtualAddress.guardTarget != nil { Self.startMemoryHolder() }
         let localOffer = UpgradeOffer(
             configuration, workers: workers.count, guardVersion: MessageToVirtualIPGuard.version)

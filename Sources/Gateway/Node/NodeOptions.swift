@@ -36,7 +36,7 @@ extension DataPlaneOptions {
             workers: workers, limits: ConnectionLimits(limits),
             timings: DataPlaneTimings(amongNodesWith: RaftTiming(configuration.timing)),
             memory: budget.limitsPerWorker(among: workers),
-            engine: try StartupError.wrap { () throws(SystemError) in try configuration.engine.resolved() },
+            engine: configuration.engine,
             accessLog: configuration.accessLog, descriptorStore: migrationSetup.descriptorStore,
             connectionPublisher: migrationSetup.sharing,
             limiter: limiter, cache: ResponseCache(memoryLimit: budget.cacheBytes))

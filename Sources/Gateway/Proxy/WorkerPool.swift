@@ -18,6 +18,7 @@ package final class WorkerPool: Sendable {
         var settingsMap = ListenerSettingsMap()
         var nextListener = 0
         var threads: [Thread] = []
+        var engine: IOEngineKind = .ioUring
         var isStopping = false
         var exitedThreads: Int = 0
         var hasTransparentListeners = false
@@ -29,8 +30,8 @@ package final class WorkerPool: Sendable {
     let workers: [WorkerHandle]
     /// The worker that serves other nodes' cache fetches, or nil if peer fetches are disabled.
     private let peerCacheWorker: WorkerHandle?
-    /// The I/O engine that the workers use. It is never `auto`.
-    package let engine: IOEngineKind
+    /// The I/O engine of the workers, which is never `auto`. It is epoll if any of them uses that.
+    package var engine: IOEngineKind { state.withLock { $0.engine } }
     private let limits: ConnectionLimits
     private let accessLog: AccessLogWriter?
     package let recentRequests: RecentRequests
@@ -82,7 +83,6 @@ package final class WorkerPool: Sendable {
         }
         let processors = sysconf(Int32(_SC_NPROCESSORS_ONLN))
         admission = ClientConnectionLimiter(limit: options.limits.clients, seed: .random(in: 0 ... .max))
-        engine = try options.engine.resolved()
         let resumeWithVerdict = { @Sendable [handles] (request: SuspendedRequestHandle, verdict: CredentialVerdict) in
             handles[request.worker].post(.resume(request, .credential(verdict)))
         }
@@ -90,6 +90,8 @@ package final class WorkerPool: Sendable {
         try tokenKeys.start(resumeWithVerdict)
         tokenKeys.setIssuers(table.issuers.values)
         signIn.setProviders(table.authProviders, namedGroups: table.namedGroups)
+        let requested: IOEngineKind = options.engine.requested
+        if requested == .epoll { state.withLock { $0.engine = .epoll } }
         for (index, handle) in allWorkers.enumerated() {
             handle.oldestGeneration.store(table.generation, ordering: .relaxed)
             let processor = options.pinsWorkers ? Int32(index % processors) : nil
@@ -104,18 +106,16 @@ package final class WorkerPool: Sendable {
                 records: WorkerRecorder.Outputs(recent: recentRequests, spans: spans), passwords: passwords,
                 tokenKeys: tokenKeys,
                 signIn: signIn, admissions: admissions)
-            let startupResult = try WorkerStartupResult()
-            let engine = servesPeers ? .epoll : engine
-            let thread = try Thread(name: servesPeers ? "cache" : "\(options.threadName)-\(index)") { [weak self] in
-                defer { self?.state.withLock { $0.exitedThreads += 1 } }
-                if let processor { _ = clinux_pin_thread(processor) }
-                switch engine {
-                case .ioUring: start.run(IOUringEngine.self, startupResult)
-                case .epoll, .auto: start.run(EpollEngine.self, startupResult)
-                }
+            let name: String = servesPeers ? "cache" : "\(options.threadName)-\(index)"
+            let preferred: IOEngineKind = servesPeers ? .epoll : engine
+            var error: SystemError? = try launch(start, with: preferred, named: name, on: processor)
+            // Since Linux 6.14, rings count as locked memory, so one can fail after others have been set up.
+            if let ringError: SystemError = error, preferred == .ioUring, requested == .auto {
+                Log.info("proxy: io_uring is unavailable, falling back to epoll: \(ringError)")
+                state.withLock { $0.engine = .epoll }
+                error = try launch(start, with: .epoll, named: name, on: processor)
             }
-            state.withLock { $0.threads.append(thread) }
-            if let error = startupResult.wait() {
+            if let error {
                 stop()
                 throw error
             }
@@ -123,6 +123,23 @@ package final class WorkerPool: Sendable {
         Log.info(
             "proxy: \(options.workers) workers, engine \(engine.rawValue)",
             [.event("workers-started"), .workers(options.workers), .engine(engine.rawValue)])
+    }
+
+    /// Starts a worker's thread, and returns the error if the worker cannot be set up.
+    private func launch(_ launcher: WorkerLauncher, with engine: IOEngineKind, named name: String, on processor: Int32?)
+        throws(SystemError) -> SystemError?
+    {
+        let result: WorkerStartupResult = try WorkerStartupResult()
+        let thread: Thread = try Thread(name: name) { [weak self] in
+            defer { self?.state.withLock { $0.exitedThreads += 1 } }
+            if let processor { _ = clinux_pin_thread(processor) }
+            switch engine {
+            case .ioUring: launcher.run(IOUringEngine.self, result)
+            case .epoll, .auto: launcher.run(EpollEngine.self, result)
+            }
+        }
+        state.withLock { $0.threads.append(thread) }
+        return result.wait()
     }
 
     package func closeTunnelsOfLostBackends() { post(.closeTunnelsOfLostBackends) }

@@ -30,6 +30,32 @@ extension ClusterTests {
             #expect(isIgnored(SIGHUP), "as nohup(1) wants it")
         }
 
+        /// Only some kernels count rings as locked memory, so a preloaded library refuses the second worker's.
+        @Test func startsIfOnlySomeWorkersGetARing() throws {
+            let cluster = try TestCluster(nodes: 1, backends: 1)
+            cluster.kill(1, signal: SIGTERM)
+            let library = "\(cluster.directory)/preload.so"
+            let messages = try output(
+                of: """
+                    clang -D_GNU_SOURCE -shared -fPIC -x c -o \(library) - <<'END'
+                    #include <dlfcn.h>
+                    #include <errno.h>
+                    #include <sys/syscall.h>
+                    long syscall(long number, long a, long b, long c, long d, long e, long f) {
+                        static int rings;
+                        if (number == SYS_io_uring_setup && rings++ > 0) return errno = ENOMEM, -1;
+                        return ((long (*)(long, ...))dlsym(RTLD_NEXT, "syscall"))(number, a, b, c, d, e, f);
+                    }
+                    END
+                    """)
+            try #require(access(library, R_OK) == 0, "\(messages)")
+            let environment = ["GWNODE_ENGINE=auto", "LD_PRELOAD=\(library)", "ASAN_OPTIONS=verify_asan_link_order=0"]
+            try cluster.start(1, through: ["/usr/bin/env"] + environment)
+            try cluster.waitUntilServing()
+            try cluster.waitUntilAllWorkersRespond("/") { $0.status == 200 }
+            #expect(cluster.log(of: 1).contains("falling back to epoll"))
+        }
+
         /// Runs a script with the program as `$0` and an empty directory as `$dir`, and returns what it prints.
         private func output(of script: String) throws -> String {
             let prologue = "dir=$(mktemp -d); trap 'rm -r \"$dir\"' EXIT; "

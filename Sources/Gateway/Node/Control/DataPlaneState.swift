@@ -68,8 +68,8 @@ package final class DataPlaneState: Sendable {
     /// Whether the wall clock of a reachable peer differs from this one.
     let hasClockSkew: Atomic<Bool> = Atomic(false)
 
-    /// The I/O engine that the workers use. It is already resolved, so never `auto`.
-    let engine: IOEngineKind
+    /// The I/O engine that the workers use, which is known once they have started.
+    let engine: Lock<IOEngineKind> = Lock(.epoll)
     /// The additional status, such as current problems, that this node sends to its peers alongside its regular status
     /// report.
     package let reportExtension = LocalNodeReportExtension(pid: getpid())
@@ -80,8 +80,7 @@ package final class DataPlaneState: Sendable {
 
     /// - Parameter roundRobinOffset: The position at which this node's round-robin load balancing starts, so that the
     ///   nodes do not all start with the same backend.
-    package init(roundRobinOffset: Int, workers: Int, engine: IOEngineKind) {
-        self.engine = engine
+    package init(roundRobinOffset: Int, workers: Int) {
         state = Lock(Storage(registry: CrossReloadStateRegistry(roundRobinOffset: roundRobinOffset, workers: workers)))
     }
 

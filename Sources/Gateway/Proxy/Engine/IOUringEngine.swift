@@ -42,19 +42,6 @@ package struct IOUringEngine: ~Copyable, Engine {
     private var scannedTail: UInt32 = 0
     private var budget = EventLoopTurnBudget()
 
-    /// Probes for io_uring support. Returns the error that prevents this process from using it, or nil if it is
-    /// available.
-    package static func setupError() -> SystemError? {
-        // Tearing down a ring interrupts the thread that created it, so probe on a throwaway thread.
-        let probe = IOUringAvailabilityProbe()
-        do throws(SystemError) {
-            try Thread(name: "ring-probe") { probe.run() }.join()
-            return probe.setupError
-        } catch {
-            return error
-        }
-    }
-
     package init(capacity: Int, clients: Int, wake: Int32, memory: WorkerMemoryLimits) throws(SystemError) {
         precondition(capacity > 0 && capacity < Int(UInt32.max), "engine capacity out of range")
         let ring = UnsafeMutablePointer<clinux_ring>.allocate(capacity: 1)
@@ -1022,21 +1009,4 @@ package struct IOUringEngine: ~Copyable, Engine {
     package func unsentBytes(_ slot: ConnectionSlot) -> Int { channels[Int(slot.index)].unsentBytes }
 
     package func heldBytes(_ slot: ConnectionSlot) -> Int { channels[Int(slot.index)].heldBytes }
-}
-
-private final class IOUringAvailabilityProbe: Sendable {
-    private let result = Lock<SystemError?>(nil)
-
-    var setupError: SystemError? { result.withLock { $0 } }
-
-    func run() {
-        var ring = clinux_ring()
-        let buffers = clinux_buffers(count: 8, size: 4096)
-        let code = clinux_ring_open(&ring, 8, 16, buffers, buffers)
-        if code == 0 {
-            clinux_ring_close(&ring)
-        } else {
-            result.withLock { $0 = SystemError("io_uring_setup", code: code) }
-        }
-    }
 }

@@ -17,7 +17,7 @@ final class TestNode {
     /// The address of the listener `web`.
     let address = freeAddress()
     var configuration: NodeConfiguration
-    let dataPlane = DataPlaneState(roundRobinOffset: 0, workers: 1, engine: .epoll)
+    let dataPlane = DataPlaneState(roundRobinOffset: 0, workers: 1)
     let shared = SharedClusterStateView {}
     var state = ClusterState()
     var raft: RaftCoreStatus

@@ -7,6 +7,8 @@ public final class TLSClientContext: @unchecked Sendable {
     private var verifiesName: Bool = true
     /// The expiry times of the configured CA file and of the client certificate.
     public let expiries: [CertificateExpiry]
+    /// The file of the client certificate, if its key usages do not allow a TLS client to use it.
+    public private(set) var fileWithoutClientUsage: String?
     private let secret: InstalledPreSharedKey?
 
     public init(_ settings: TLSClientSettings) throws(TLSError) {
@@ -19,6 +21,11 @@ public final class TLSClientContext: @unchecked Sendable {
         name = settings.serverName
         verifiesName = settings.verification != .chain
         secret = nil
+        if let leaf: OpaquePointer = SSL_CTX_get0_certificate(raw),
+            X509_check_purpose(leaf, X509_PURPOSE_SSL_CLIENT, 0) != 1
+        {
+            fileWithoutClientUsage = settings.certificate?.certificate
+        }
     }
 
     /// Creates a client context that accepts only servers that know the pre-shared key.

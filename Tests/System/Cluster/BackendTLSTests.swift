@@ -1,6 +1,7 @@
 import CLinux
 import FoundationEssentials
 import Glibc
+import Nodes
 import Ports
 import Posix
 import TLS
@@ -154,6 +155,32 @@ extension ClusterTests {
             let (status, shown) = try cluster.run(["status"])
             #expect(status == 1 && shown.contains("is down (its certificate expired on 20"), "\(shown)")
             withExtendedLifetime((good, bad)) {}
+        }
+
+        @Test func aRenewalWithoutClientAuthDoesNotReplaceTheClientCertificate() throws {
+            let cluster = try TestCluster(nodes: 1, backends: 1)
+            let certificates = try CertificateFixture(cluster.directory)
+            let client = try certificates.issue("client", for: "gw.test")
+            let server = try OpenSSLServer(try certificates.issue("good", for: "api.test"), in: cluster.directory)
+            let (status, message) = try cluster.apply(
+                text: gatewayFile(
+                    cluster, authority: "\(cluster.directory)/ca.crt", ports: [server.port],
+                    extraTLSSettings: ", certificate: { certificate: '\(client.certificate)', key: '\(client.key)' }"))
+            try #require(status == 0 && Self.page(of: cluster) == "ok", "\(message)")
+            let renewal =
+                "openssl req -x509 -key \(client.key) -subj /CN=gw.test -addext extendedKeyUsage=serverAuth "
+                + "-out \(client.certificate).new && mv \(client.certificate).new \(client.certificate)"
+            try #require(try ChildProcess("/bin/sh", ["-c", renewal]).wait() == .exited(status: 0))
+            func reports(_ text: String) -> Bool {
+                eventually {
+                    (try? cluster.run(["status"]))?.output.replacing("\n  ", with: " ").contains(text) == true
+                        ? true : nil
+                } != nil
+            }
+            #expect(reports("the new certificate lacks the usage clientAuth"), "\(cluster.logs())")
+            cluster.nodes[0].process?.signal(SIGHUP)
+            #expect(reports("client.crt lacks the usage clientAuth"), "\(cluster.logs())")
+            withExtendedLifetime(server) {}
         }
 
         @Test func reloadsTLSFilesAndReportsUnusableOnes() throws {

@@ -34,6 +34,16 @@ struct CertificateProblem {
             effect: "handshakes that need the missing certificates fail", usesPreviousFiles: false)
     }
 
+    /// The certificate stays in use, because some backends ignore its usages.
+    init(_ owner: String, fileWithoutClientUsage file: String) {
+        problem = ClusterProblem(
+            "\(Self.subjectPrefix) usage of \(owner): \(file)", .warning,
+            summary: "\(owner): \(file) lacks the usage clientAuth; get one from a CA that issues client certificates",
+            effect: "most backends refuse it, and their requests get 502", since: .now())
+        isUnusable = false
+        usesPreviousFiles = false
+    }
+
     init(_ owner: String, outdatedList warning: String) {
         problem = ClusterProblem(
             "\(Self.subjectPrefix) revocations of \(owner)", .warning, summary: "\(owner): \(warning)",

@@ -53,7 +53,7 @@ final class DataPlaneCertificates {
     /// Reloads all files, whether or not they have changed.
     func reload(acceptsRegressions: Bool) {
         listeners.reload(acceptsRegressions: acceptsRegressions)
-        upstreams.reload()
+        upstreams.reload(acceptsRegressions: acceptsRegressions)
         check()
     }
 

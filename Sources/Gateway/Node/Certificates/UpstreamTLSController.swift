@@ -8,7 +8,11 @@ final class UpstreamTLSController {
     private typealias Files = CertificateFileCache<TLSClientSettings, TLSClientContext>
 
     private var files = Files(
-        paths: { $0.paths }, read: { settings throws(TLSError) in try TLSClientContext(settings) })
+        paths: { $0.paths }, read: { settings throws(TLSError) in try TLSClientContext(settings) },
+        regression: { new, previous in
+            previous.fileWithoutClientUsage == nil && new.fileWithoutClientUsage != nil
+                ? "the new certificate lacks the usage clientAuth, so backends would refuse it" : nil
+        })
 
     /// The TLS contexts for backends with server names. Each is derived from its upstream's context (`of`) by setting the
     /// server name.
@@ -30,7 +34,7 @@ final class UpstreamTLSController {
     /// Reloads the TLS files that have changed. Returns whether any had changed.
     func refresh() -> Bool { files.refresh() }
 
-    func reload() { files.reload() }
+    func reload(acceptsRegressions: Bool) { files.reload(acceptsRegressions: acceptsRegressions) }
 
     /// The current TLS client context, or the load error, for each TLS setting that the upstreams use. Reading this
     /// also updates the cache of contexts per server name.
@@ -88,7 +92,9 @@ final class UpstreamTLSController {
                 Self.owner, $0, at: now, effect: "connections to these backends fail once they have expired")
         }
         let truncated: [CertificateProblem] = files.truncatedFiles.map(CertificateProblem.init(truncatedFile:))
-        return unusable.sorted { $0.problem.summary < $1.problem.summary } + truncated + expiring
+        let unsuitable: [CertificateProblem] = Set(files.entries.values.compactMap { $0.value?.fileWithoutClientUsage })
+            .sorted().map { CertificateProblem(Self.owner, fileWithoutClientUsage: $0) }
+        return unusable.sorted { $0.problem.summary < $1.problem.summary } + truncated + unsuitable + expiring
     }
 
     private static let owner = "TLS to backends"

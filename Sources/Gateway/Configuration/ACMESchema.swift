@@ -4,7 +4,9 @@ import Posix
 
 extension Schema where Value == ACMESettings {
     static let acmeSettings = object(
-        .optional("email", .emailAddress, parts: .refused, "Contact address for notices from the CA. Default: none."),
+        .optional(
+            "email", .emailAddress, parts: .refused,
+            "Contact address, which some CAs require. Let's Encrypt sends no mail. Default: none."),
         .optional(
             "directory", .directoryURL, parts: .refused,
             "Directory URL of the ACME server. Default: Let's Encrypt. For tests, use its staging directory, "

@@ -63,6 +63,9 @@ package enum ACMEError: Error, Sendable, CustomStringConvertible {
             case .network: "allow outbound HTTPS to it, and check acme.directory"
             case .server: "check acme.directory and acme.authority"
             }
+        // Let's Encrypt reports a paused name as a rate limit without an end.
+        case .refused(let problem, retryAfter: nil) where problem.kind == .rateLimited:
+            "if the message links to a page that unpauses the name, correct its DNS records and open that; otherwise wait"
         case .refused(let problem, _):
             problem.kind.hint ?? (problem.kind == .unauthorized ? Self.accountHint : Self.retryHint)
         case .accountRefused: Self.accountHint

@@ -13,7 +13,7 @@ package struct ACMESettings: Equatable, Sendable {
         }
     }
 
-    /// The contact address to which the CA sends notices such as expiry warnings.
+    /// The contact address of the account at the CA.
     package var email: String?
     /// The directory URL of the ACME server, or nil for `defaultDirectory`.
     package var directory: String?

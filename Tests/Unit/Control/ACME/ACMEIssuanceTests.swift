@@ -207,4 +207,10 @@ import Testing
         }
         #expect(backend.requests.count == 1)
     }
+
+    @Test func onlyARateLimitWithAnEndIsCuredByWaiting() {
+        let problem = ACMEProblem(type: "urn:ietf:params:acme:error:rateLimited", status: 429)
+        #expect(ACMEError.refused(problem, retryAfter: .seconds(60)).hint.hasPrefix("wait"))
+        #expect(ACMEError.refused(problem, retryAfter: nil).hint.contains("unpauses"))
+    }
 }

@@ -7,7 +7,8 @@ extension SchemaField where Value == NotificationSettings {
         let webhooks: SchemaField<[NotificationReceiver]> = .optional(
             "webhooks", .array(of: .receiver, count: 0...NotificationSettings.maxWebhooks), default: [],
             parts: .refused,
-            "URLs that get a POST with JSON when a problem starts or ends. Slack and Mattermost accept the format.")
+            "URLs that get a POST with JSON when a problem starts or ends. Slack, Mattermost, Teams and Discord show it."
+        )
         let heartbeat: SchemaField<NotificationReceiver?> = .optional(
             "heartbeat", Schema<NotificationReceiver>.receiver, parts: .refused,
             "URL that gets a GET every 30 s while the cluster serves, for a service that alerts when they stop.")

@@ -220,6 +220,19 @@ def refused_leader(site: Site) -> None:
     site.expect_silence()
 
 
+def refused_message(site: Site) -> None:
+    cluster = site.cluster
+    site.chat.status = 400
+    site.apply(notifications={"webhooks": [site.chat.url]})
+    cluster.stop(site.standbys[0])
+    wait_for("a dropped message", lambda: "it has missed changes" in cluster.run("status")[1], PROMISED_SECONDS)
+    site.chat.status = 200
+    cluster.start(site.standbys[0])
+    message = site.chat.expect("ended", "is unreachable")
+    check("the next message counts the dropped change", holds=message["dropped"] == 1)
+    wait_for("the end of the webhook's problem", lambda: "cannot deliver" not in cluster.run("status")[1])
+
+
 def shared_backend(site: Site) -> None:
     servers = {"shop": site.first, "api": site.second}
     dead = f"127.0.0.1:{free_ports(1)[0]}"
@@ -285,6 +298,7 @@ SCENARIOS = {
         dead_server,
         failed_disks,
         refused_leader,
+        refused_message,
         shared_backend,
         outage_without_clients,
         outage_on_hung_disks,

@@ -13,7 +13,7 @@ extension NotificationReceiver {
         }
         var request = HTTPClientRequest(.get, url)
         if let message {
-            let json = AdminResponse.json(message)
+            let json = WebhookFormat(url).body(for: message)
             request = HTTPClientRequest(.post, url, fields: [("Content-Type", json.contentType)], body: json.body)
         }
         HTTPClient(caFile: authority).sendAsync(request) { result in
@@ -23,7 +23,7 @@ extension NotificationReceiver {
             case .success(let response):
                 // The body is left out, because error pages often repeat the URL.
                 let delay = response.retryAfter(at: .now(), atMost: Self.maxRetryAfter)
-                completion(DeliveryFailure("the server responded with status \(response.status)", retryAfter: delay))
+                completion(DeliveryFailure(status: Int(response.status), retryAfter: delay, hasMessage: message != nil))
             }
         }
     }

@@ -13,6 +13,8 @@ struct WebhookSender {
     private var channels: [NotificationChannel] = []
     /// For each webhook that is behind, since when it has made no progress.
     private var backlogs: [String: (delivered: UInt64, turn: Int, since: Instant)] = [:]
+    /// The webhooks that are never behind only because their messages are dropped.
+    private var refusing: Set<String> = []
 
     init(_ node: NodeConfiguration) { self.node = node }
 
@@ -36,11 +38,15 @@ struct WebhookSender {
     /// - Parameter turn: The number of nodes that get to try before this one, or nil if it must not send.
     mutating func deliver(_ history: ProblemHistory, turn: Int?) -> [ClusterProblem] {
         let (now, previous) = (Instant.now(), exchange(&backlogs, with: [:]))
+        refusing = []
         guard let turn else { return [] }
         return channels.compactMap { channel in
             let count = delivered(by: channel, of: history)
             let missing = history.count(after: count)
-            guard missing > 0 else { return nil }
+            // A dropped message stays a problem until this node or another has delivered a later one.
+            let isLastSender: Bool = count == channel.delivered
+            if isLastSender, channel.refusesEveryMessage { refusing.insert(channel.receiver.name) }
+            guard missing > 0 else { return isLastSender && channel.refusedChanges > 0 ? channel.problem : nil }
             var since = now
             if let known = previous[channel.receiver.name], known.delivered == count, known.turn == turn {
                 since = known.since
@@ -50,16 +56,17 @@ struct WebhookSender {
             let changes = Array(history.undelivered.suffix(missing))
             channel.sendIfDue(
                 NotificationDocument(
-                    changes, dropped: missing - changes.count, cluster: node.cluster, node: node.node.name),
+                    changes, dropped: missing - changes.count + (isLastSender ? channel.refusedChanges : 0),
+                    cluster: node.cluster, node: node.node.name),
                 changeCount: history.changeCount)
             return channel.problem
         }
     }
 
-    /// Whether changes have long been waiting for every webhook, so that nobody hears of problems.
+    /// Whether changes have long been waiting for every webhook, or are refused by it, so that nobody hears of problems.
     var reachesNobody: Bool {
-        let stuck = backlogs.values.count { backlog in Instant.now() - backlog.since >= Self.undeliverableAge }
-        return stuck > 0 && stuck == channels.count
+        let stuck = backlogs.filter { backlog in Instant.now() - backlog.value.since >= Self.undeliverableAge }
+        return !channels.isEmpty && refusing.union(stuck.keys).count == channels.count
     }
 
     /// Whether this node has delivered changes that `history` still lists as undelivered.

@@ -78,6 +78,6 @@ package struct KubernetesAccess: Sendable {
         do throws(HTTPClientError) { response = try client.send(request, streamingTo: consume) } catch {
             throw .failed("\(error)")
         }
-        if response.status != 200 { throw KubernetesRequestFailure(status: response.status, JSONValue(response.body)) }
+        if response.status != 200 { throw KubernetesRequestFailure(response) }
     }
 }

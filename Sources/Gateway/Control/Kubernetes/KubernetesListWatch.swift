@@ -18,7 +18,16 @@ package struct KubernetesQuery: Hashable, Sendable {
 package enum KubernetesRequestFailure: Error, Equatable, Sendable {
     /// The API no longer has the version at which a watch or list was to continue. This is routine.
     case expired
+    /// The API asks for the same request again later.
+    case busy(status: Int, retryAfter: Nanoseconds?)
     case failed(String)
+
+    package init(_ response: HTTPClientResponse) {
+        let delay: Nanoseconds? = response.retryAfter(at: .now(), atMost: .seconds(60))
+        let status: Int = Int(response.status)
+        let isBusy: Bool = status == 429 || status >= 500 && delay != nil
+        self = isBusy ? .busy(status: status, retryAfter: delay) : Self(status: status, JSONValue(response.body))
+    }
 
     /// - Parameter body: The API's `Status` object, if it has sent one.
     init(status: Int, _ body: JSONValue?) {
@@ -34,7 +43,7 @@ package enum KubernetesRequestFailure: Error, Equatable, Sendable {
 }
 
 /// Keeps a copy of the objects of a query current: it lists them, watches from the list's version, and lists again after
-/// any failure and every few minutes. This is a pure state machine, whose driver sends `target` and passes the response's
+/// a failure and every few minutes. This is a pure state machine, whose driver sends `target` and passes the response's
 /// body in.
 package struct KubernetesListWatch: Sendable {
     /// The time after which the API ends a watch. A connection that stays silent for longer is dead.
@@ -132,7 +141,7 @@ package struct KubernetesListWatch: Sendable {
         return isWatching
     }
 
-    /// Starts over with a list. Call this after every failure.
+    /// Starts over with a list. Call this after every failure other than `busy`.
     package mutating func reset() { self = KubernetesListWatch(query) }
 
     private mutating func apply(event: JSONValue?) throws(KubernetesRequestFailure) -> Bool {

@@ -36,8 +36,6 @@ package final class KubernetesWatcher: Sendable {
 private final class KubernetesWatchSession: Sendable {
     private static let listTimeout = Nanoseconds.seconds(15)
     private static let watchTimeout = Nanoseconds.seconds(KubernetesListWatch.watchSeconds + 5)
-    /// The minimum time between the starts of two attempts. It doubles with each failure in a row.
-    private static let retryDelays = Nanoseconds.milliseconds(250)...Nanoseconds.seconds(2)
 
     let report = Lock(KubernetesWatcher.Report())
     let cancellation: HTTPClientCancellation
@@ -55,32 +53,38 @@ private final class KubernetesWatchSession: Sendable {
 
     func run(_ query: KubernetesQuery) {
         var state = KubernetesListWatch(query)
-        var (start, delay) = (Instant.zero, Self.retryDelays.lowerBound)
-        while cancellation.sleep(until: start + delay) {
-            start = .now()
-            do throws(KubernetesError) {
-                state = try attempt(continuing: state)
-                delay = Self.retryDelays.lowerBound
-            } catch {
+        var schedule: KubernetesRetrySchedule = KubernetesRetrySchedule()
+        while cancellation.sleep(until: schedule.nextStart) {
+            schedule.start(at: .now())
+            do throws(KubernetesError) { try attempt(&state, &schedule) } catch {
                 state.reset()
-                delay = min(delay * 2, Self.retryDelays.upperBound)
+                schedule.recordFailure()
                 publish { $0.problem = error.description }
             }
         }
     }
 
     /// Lists if necessary, and then watches until the API ends the watch.
-    private func attempt(continuing previous: KubernetesListWatch) throws(KubernetesError) -> KubernetesListWatch {
+    private func attempt(_ state: inout KubernetesListWatch, _ schedule: inout KubernetesRetrySchedule)
+        throws(KubernetesError)
+    {
         let access = try KubernetesAccess.load(kubeconfig)
-        var state = previous
         do throws(KubernetesRequestFailure) {
             while !state.isWatching { state = try request(access, continuing: state) }
-            return try request(access, continuing: state)
+            state = try request(access, continuing: state)
         } catch {
-            if case .failed(let reason) = error { throw KubernetesError("\(access.server.authority): \(reason)") }
-            state.reset()
-            return state
+            switch error {
+            case .failed(let reason): throw KubernetesError("\(access.server.authority): \(reason)")
+            case .expired: state.reset()
+            case .busy(let status, let retryAfter):
+                // A new list would add to the load that the API is shedding, so the state stays.
+                guard schedule.recordBusy(retryAfter: retryAfter, at: .now()) else { return }
+                return publish {
+                    $0.problem = "\(access.server.authority): status \(status): it is overloaded or starting"
+                }
+            }
         }
+        schedule.recordSuccess()
     }
 
     private func request(_ access: KubernetesAccess, continuing previous: KubernetesListWatch)

@@ -48,7 +48,7 @@ class Cloud(HTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.holder, self.assignee, self.polls_left = None, None, 0
         self.refusal, self.outcome, self.requests = None, "success", []
-        self.locked_requests = 0
+        self.post_refusals = []
 
     def respond(self, method, target, headers, body):
         if target.startswith("/v1/"):
@@ -71,9 +71,8 @@ class Cloud(HTTPServer):
                 page, size = int(query.get("page", 1)), min(int(query.get("per_page", 25)), 50)
                 meta = {"pagination": {"next_page": page + 1 if page * size < len(addresses) else None}}
                 return 200, {"floating_ips": addresses[(page - 1) * size : page * size], "meta": meta}
-            case "POST", _ if self.locked_requests:
-                self.locked_requests -= 1
-                return 423, {"error": error("locked")}
+            case "POST", _ if self.post_refusals:
+                return self.post_refusals.pop()
             case "POST", "/v1/floating_ips/7/actions/assign" if headers["Content-Type"] == "application/json":
                 self.assignee, self.polls_left = json.loads(body)["server"], 2
                 return 201, self.action()
@@ -200,9 +199,15 @@ def check_floating_ip(hook, cloud):
     hook.expect("on the server that SERVER_ID names", "status", 0, SERVER_ID="421")
     hook.expect("if it is elsewhere", "claim", 0)
     hook.check("the claim has waited for its action", holds=cloud.holder == 42 and hook.is_configured())
-    cloud.holder, cloud.locked_requests = 421, 2
+    cloud.holder, cloud.post_refusals = 421, [(423, {"error": error("locked")})] * 7
     hook.expect("if the server is locked at first", "claim", 0)
     hook.check("the claim has waited for the lock", holds=cloud.holder == 42)
+    cloud.holder, cloud.post_refusals = 421, [(502, "<html>"), (504, "")]
+    cloud.post_refusals += [(409, {"error": error("conflict")}), (429, {"error": error("rate_limit_exceeded")})]
+    hook.expect("after errors that pass", "claim", 0)
+    cloud.holder, cloud.post_refusals = 421, [(403, {"error": error("forbidden")})]
+    hook.expect("after an error that stays", "claim", 2, says="forbidden")
+    cloud.holder = 42
     cloud.requests.clear()
     hook.expect("if it is here", "claim", 0)
     hook.expect("if it is here", "status", 0)

@@ -1,4 +1,4 @@
-/* OpenSSL 3 for Swift. Swift cannot import function-like macros, so this header wraps them in functions. */
+/* OpenSSL 3 and 4 for Swift. Swift cannot import function-like macros, so this header wraps them in functions. */
 #ifndef GWNODE_COPENSSL_SHIM_H
 #define GWNODE_COPENSSL_SHIM_H
 
@@ -15,6 +15,8 @@
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
 #include <string.h>
+
+typedef const ASN1_STRING *gw_asn1_string_pointer;
 
 static inline int gw_set_minimum_version(SSL_CTX *context, int version) {
     return SSL_CTX_set_min_proto_version(context, version);

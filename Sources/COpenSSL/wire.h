@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include <openssl/bio.h>
 #include <openssl/core_names.h>
@@ -12,6 +13,7 @@
 #include <openssl/evp.h>
 #include <openssl/params.h>
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 
 /* The buffers of the shared BIO: received ciphertext that OpenSSL has not read yet, and ciphertext to be sent. */
 typedef struct {
@@ -154,7 +156,7 @@ static inline void gw_offer_session(SSL *ssl, SSL_SESSION *session) {
     if (!SSL_set_session(ssl, session)) return;
     STACK_OF(X509) *chain = SSL_get_peer_cert_chain(ssl);
     for (int i = 0; i < sk_X509_num(chain); i++) {
-        if (X509_cmp_current_time(X509_get0_notAfter(sk_X509_value(chain, i))) >= 0) continue;
+        if (ASN1_TIME_cmp_time_t(X509_get0_notAfter(sk_X509_value(chain, i)), time(NULL)) >= 0) continue;
         SSL_set_session(ssl, NULL);
         return;
     }
@@ -277,10 +279,10 @@ static inline void gw_for_each_dns_name(X509 *certificate, void (*body)(const un
     }
     GENERAL_NAMES_free(names);
     if (found) return;
-    X509_NAME *subject = X509_get_subject_name(certificate);
+    const X509_NAME *subject = X509_get_subject_name(certificate);
     int index = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
     if (index < 0) return;
-    ASN1_STRING *text = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, index));
+    const ASN1_STRING *text = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, index));
     body(ASN1_STRING_get0_data(text), ASN1_STRING_length(text), context);
 }
 

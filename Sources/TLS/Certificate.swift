@@ -1,6 +1,9 @@
 import COpenSSL
 import Posix
 
+/// The structure is opaque since OpenSSL 4, so Swift's type for a pointer to it depends on the version.
+typealias ASN1StringPointer = gw_asn1_string_pointer
+
 public final class Certificate {
     let raw: OpaquePointer
 
@@ -39,7 +42,7 @@ public final class Certificate {
     /// The time at which the certificate becomes valid, in seconds since the Unix epoch.
     var notBeforeSeconds: Int { Self.seconds(X509_get0_notBefore(raw)) }
 
-    static func seconds(_ asn1Time: UnsafePointer<ASN1_TIME>?) -> Int {
+    static func seconds(_ asn1Time: ASN1StringPointer?) -> Int {
         // In whole-module builds, the initializer of `tm` belongs to a C module that this one cannot import.
         withUnsafeTemporaryAllocation(of: tm.self, capacity: 1) { time in
             ASN1_TIME_to_tm(asn1Time, time.baseAddress) == 1 ? timegm(time.baseAddress) : 0
@@ -51,7 +54,7 @@ public final class Certificate {
     /// The issuer's key identifier and the content of the DER-encoded serial number, which identify the certificate to
     /// an ACME server (RFC 9773 section 4.1). Nil if the certificate has no authority key identifier.
     public var issuerKeyAndSerial: (issuerKey: [UInt8], serial: [UInt8])? {
-        func bytes(_ text: UnsafePointer<ASN1_STRING>) -> [UInt8] {
+        func bytes(_ text: ASN1StringPointer) -> [UInt8] {
             Array(UnsafeBufferPointer(start: ASN1_STRING_get0_data(text), count: Int(ASN1_STRING_length(text))))
         }
         defer { ERR_clear_error() }

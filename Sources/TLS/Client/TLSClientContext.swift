@@ -117,11 +117,14 @@ public final class TLSClientContext: @unchecked Sendable {
     func makeConnection(address: String, bio: OpaquePointer) -> OpaquePointer? {
         guard let ssl = gw_ssl_new(raw, bio) else { return nil }
         SSL_set_connect_state(ssl)
+        let parameters: OpaquePointer? = SSL_get0_param(ssl)
         let isNamed =
             if let name {
-                gw_set_server_name(ssl, name) == 1 && (!verifiesName || SSL_set1_host(ssl, name) == 1)
+                gw_set_server_name(ssl, name) == 1
+                    && (!verifiesName || X509_VERIFY_PARAM_set1_ip_asc(parameters, name) == 1
+                        || X509_VERIFY_PARAM_set1_host(parameters, name, 0) == 1)
             } else {
-                !verifiesName || X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), address) == 1
+                !verifiesName || X509_VERIFY_PARAM_set1_ip_asc(parameters, address) == 1
             }
         if isNamed { return ssl }
         SSL_free(ssl)

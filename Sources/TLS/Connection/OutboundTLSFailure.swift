@@ -80,13 +80,13 @@ public enum OutboundTLSFailure: Equatable, Sendable, CustomStringConvertible {
 
     private static func verificationFailure(_ verifyResult: Int, _ ssl: OpaquePointer) -> OutboundTLSFailure {
         let chain = peerChain(of: ssl)
-        var now = time(nil)
+        let now: Int = time(nil)
         switch Int32(verifyResult) {
         case X509_V_ERR_CERT_HAS_EXPIRED:
-            let expired = chain.first { X509_cmp_time(X509_get0_notAfter($0.raw), &now) < 0 }
+            let expired = chain.first { $0.notAfterSeconds <= now }
             return expired.map { .expired(atSeconds: $0.notAfterSeconds) } ?? .certificate("its CA has expired")
         case X509_V_ERR_CERT_NOT_YET_VALID:
-            let early = chain.first { X509_cmp_time(X509_get0_notBefore($0.raw), &now) > 0 }
+            let early = chain.first { $0.notBeforeSeconds > now }
             return early.map { .notYetValid(beforeSeconds: $0.notBeforeSeconds) }
                 ?? .certificate("its CA is not yet valid")
         case X509_V_ERR_HOSTNAME_MISMATCH, X509_V_ERR_IP_ADDRESS_MISMATCH:

@@ -7,8 +7,10 @@ LINES_ONLY = -debug-info-format none -Xswiftc -gline-tables-only
 NO_VERIFIERS = $(addprefix -Xswiftc ,-Xfrontend -disable-llvm-verify -Xfrontend -sil-verify-none)
 # A spare job keeps a long module from delaying the chain of modules beside it.
 RELEASE = -c release $(LINES_ONLY) $(NO_VERIFIERS) --jobs $$(($$(nproc) + 1))
+# Swift 6.4's default build system makes one test runner for each target, and the suites expect a single one.
+SWIFT_BUILD = $(SWIFT) build --build-system native
 # The optimiser spends a tenth of its time in malloc. This gives it huge pages and larger caches.
-BUILD = GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=4000:glibc.malloc.top_pad=67108864 $(SWIFT) build
+BUILD = GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=4000:glibc.malloc.top_pad=67108864 $(SWIFT_BUILD)
 PRODUCT = $(CURDIR)/.build/release/gwnode
 PRODUCT_IS_CURRENT = [ -x $(PRODUCT) ] && [ -z "$$(find Package.swift Sources -type f ! -name '.*' -newer $(PRODUCT))" ]
 # The unoptimised build has a folder of its own, so that it is never installed, packaged or measured.
@@ -86,7 +88,8 @@ demo: setup-build
 
 check: setup-check
 	@echo "Building the tests in debug mode. From scratch, this takes about 10 minutes on two cores."
-	$(SWIFT) build --build-tests
+	$(SWIFT_BUILD) --build-tests
+	.ci/check-warnings
 	$(CHECK) --skip "^(Cluster|Network)Tests"
 
 build-quick-tests: setup-check

@@ -313,6 +313,7 @@ package final class GatewayNode: Sendable {
             sleep(until: drainEnd + .seconds(1), checkingEvery: .milliseconds(20)) { haveReplacedProcessesEnded() }
             mover.forwarder?.finish()
         }
+        if isProven, !isRemoved { stop.reportCutConnections() }
         if !isProven { addressHook?.suspend() }
         addressHook?.finish()
         stopControl()

@@ -16,8 +16,12 @@ struct NodeStop {
 
     private let context: NodeContext
     private let startedAt: Instant = .now()
+    private let lostBefore: Int
 
-    init(_ context: NodeContext) { self.context = context }
+    init(_ context: NodeContext) {
+        self.context = context
+        lostBefore = Int(context.workers.statistics.moved.lost)
+    }
 
     var deadline: Instant {
         startedAt + Self.baseTimeout + (context.configuration.moveTimeout ?? NodeConfiguration.defaultDrainTimeout)
@@ -65,6 +69,19 @@ struct NodeStop {
         }
         guard let view = context.view.current, servesAddresses(view) else { return end }
         return min(end, lastServed + Self.outageTolerance)
+    }
+
+    /// Call after the workers have stopped. Whatever they still had then is cut too.
+    func reportCutConnections() {
+        let statistics: ProxyStatistics = context.workers.statistics
+        let inMove: Int = Int(statistics.moved.lost) - lostBefore
+        let count: Int = inMove + statistics.clientConnections
+        guard count > 0 else { return }
+        let hasSuccessor: Bool = context.view.current?.raft.membership.voters.count ?? 1 > 1
+        let advice: String = "; `gwnode node drain \(context.configuration.node.name)` before a stop lets them finish"
+        Log.warning(
+            "stopping: cut \(counted(count, "connection")) with a request or stream in flight"
+                + (inMove > 0 && hasSuccessor ? advice : ""))
     }
 
     private func servesAddresses(_ view: ClusterStateView) -> Bool {

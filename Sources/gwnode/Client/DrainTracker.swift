@@ -18,7 +18,7 @@ package struct DrainTracker {
 
     /// The time for each phase. It covers the longest `moveTimeout`.
     private static let phaseTimeout = NodeConfiguration.maxMoveTimeout + .seconds(5)
-    private static let maxWaitForLastConnection = Nanoseconds.seconds(3600)
+    private static let connectionsTimeout: Nanoseconds = phaseTimeout + .seconds(3600)
     /// How long an address may lack a holder once a claim has failed. This exceeds the default timeout of a hook.
     private static let claimTimeout: Nanoseconds = .seconds(20)
     /// The time for a last attempt once the claims of all successors have failed.
@@ -30,22 +30,28 @@ package struct DrainTracker {
     package private(set) var deadline: Instant
     private let id: UInt64
     private let addresses: [String]
-    private let waitsForLastConnection: Bool
-    private let connectionsTimeout: Nanoseconds
+    private let waitsForAllAddresses: Bool
     /// Until this time, a node that is unreachable may only have paused, and still have its connections.
     private var mayResumeUntil = Instant.zero
     private var releasedAt: Instant = .zero
+    /// Whether the node lets its connections run for as long as it can.
+    package private(set) var isWaiting: Bool = true
     private var lastProgress: (connections: Int, at: Instant)?
 
     package init(
-        of node: StatusDocument.Node, holding addresses: [String] = [], waitsForLastConnection: Bool, at now: Instant
+        of node: StatusDocument.Node, holding addresses: [String] = [], waitsForAllAddresses: Bool, at now: Instant
     ) {
         id = node.id
         self.addresses = addresses
-        self.waitsForLastConnection = waitsForLastConnection
+        self.waitsForAllAddresses = waitsForAllAddresses
         deadline = now + Self.phaseTimeout
-        connectionsTimeout = Self.phaseTimeout + (waitsForLastConnection ? Self.maxWaitForLastConnection : .zero)
         if node.forwarding != nil { mayResumeUntil = now + GatewayConfiguration.maxPauseTolerance }
+    }
+
+    /// Call when the node has been told to end its remaining connections.
+    package mutating func endWaiting(at now: Instant) {
+        isWaiting = false
+        deadline = min(deadline, now + Self.phaseTimeout)
     }
 
     /// Takes a status that was read after the drain was committed, and returns a line of progress if one is due.
@@ -59,7 +65,9 @@ package struct DrainTracker {
         let next = nextPhase(of: node, status, at: now)
         if next == .awaitingClaim, phase == .movingAddresses { releasedAt = now }
         if next == .awaitingClaim { shortenDeadlineIfClaimsFail(status, at: now) }
-        if next == .servingConnections, phase != .servingConnections { deadline = now + connectionsTimeout }
+        if next == .servingConnections, phase != .servingConnections {
+            deadline = now + (isWaiting ? Self.connectionsTimeout : Self.phaseTimeout)
+        }
         // An election does not undo the move, and must not start the time for the connections anew.
         if next != .movingAddresses { phase = next }
         return next == .servingConnections ? progress(of: node, at: now) : nil
@@ -92,7 +100,7 @@ package struct DrainTracker {
         guard status.anycast == true else {
             // Scripts switch the machine off after `--wait`, so that does not succeed while an address depends on it.
             let kept = status.addresses(dependingOn: id)
-            if waitsForLastConnection, !kept.isEmpty { return false }
+            if waitsForAllAddresses, !kept.isEmpty { return false }
             let holdsOthers = status.virtualAddresses.contains { $0.holder ?? $0.remainsOn == id && !kept.contains($0) }
             return status.leader != nil && status.leader != id && !holdsOthers || !hasSuccessor(status)
         }

@@ -7,22 +7,24 @@ import State
 struct NodeDrainCommand: Command {
     static let syntax = CommandSyntax(
         name: "node drain", section: .nodes, operands: "NODE", operandCount: 1...1,
-        options: OptionSyntax.access + [.flag("--wait", "Wait for the last connection, for up to an hour.")]
-            + OptionSyntax.approval,
+        options: OptionSyntax.access + [
+            .value("--timeout", "DURATION", "Stop waiting for connections after this time, such as 5m or 0s."),
+            .flag("--wait", "Also wait until other nodes can take every address, or fail."),
+        ] + OptionSyntax.approval,
         summary: "Moves the virtual addresses off a node for maintenance.",
         details: """
-            NODE is a name or an id. Leadership moves too. Requests and streams that cannot migrate get moveTimeout \
-            (default: 10s) to finish. The command returns when the node serves none of them any more, and says how many \
-            were cut. Until `gwnode node undrain`, even after restarts, the node leads only if no other node can. It \
-            still serves its own addresses, and its /readyz returns 503. With --strict, the command succeeds only if the \
-            node is safe to switch off.
+            NODE is a name or an id. Leadership moves too. Requests and streams that cannot migrate run until they end, \
+            for up to an hour. After --timeout, or without forwardConnections, they get moveTimeout (default: 10s), and \
+            are then cut. The command returns when the node serves none of them any more, and says how many were cut. \
+            Progress goes to standard error. Ctrl-C leaves the drain in force, and cancels only --timeout.
 
-            With --wait and forwardConnections, they get an hour. Ctrl-C leaves the drain in force, and \
-            a drain without --wait ends the waiting. Progress goes to standard error.
+            Until `gwnode node undrain`, even after restarts, the node leads only if no other node can. It still serves \
+            its own addresses, and its /readyz returns 503. With --strict, the command succeeds only if the node is safe \
+            to switch off.
             """,
         examples: [
             ("gwnode node drain gw1", "Prepare gw1 for maintenance"),
-            ("gwnode node drain gw1 --wait", "Let downloads and streams finish first"),
+            ("gwnode node drain gw1 --timeout 5m", "Cut the streams that have not ended after five minutes"),
         ])
 
     private static let reportTimeout = Nanoseconds.seconds(2)
@@ -30,10 +32,12 @@ struct NodeDrainCommand: Command {
     private let access: AdminClientOptions
     private let node: String
     private let waits: Bool
+    private let timeout: Nanoseconds?
     private let approval: ChangeApproval
 
     init(_ arguments: ParsedArguments) throws(UsageError) {
         (access, node, waits) = (try .init(arguments), arguments.operands[0], arguments.has("--wait"))
+        timeout = try arguments.value("--timeout", as: "a duration such as 5m or 0s", parseDuration)
         approval = ChangeApproval(arguments)
     }
 
@@ -42,14 +46,19 @@ struct NodeDrainCommand: Command {
         let member = try client.member(node)
         let name = "\(printable(member.name)) (\(member.id))"
         let before = try client.status()
-        if waits { try checkWaiting(for: member, before) }
+        let letsConnectionsRun: Bool =
+            timeout == Nanoseconds.zero ? false : try canLetConnectionsRun(of: member, before)
         guard try approval.approve(.drain(member, before), as: "Drain \(name)") else { return }
         let path = "/v1/members/\(member.id)/drain"
-        try approval.sendApproved(.put(path + (waits ? "?wait=true" : ""), []), client)
+        try approval.sendApproved(.put("\(path)?wait=\(letsConnectionsRun)", []), client)
         // A drain that stayed would count against the next attempt on every other node.
         func undo() -> Bool { !member.drained && (try? client.send(.delete(path))) != nil }
         let held: [String] = before.virtualAddresses.filter { $0.holder == member.id }.map(\.address)
-        let last = try follow(member, named: name, holding: held, client, undo: undo)
+        var tracker = DrainTracker(of: member, holding: held, waitsForAllAddresses: waits, at: .now())
+        if !letsConnectionsRun { tracker.endWaiting(at: .now()) }
+        let last = try follow(member, named: name, &tracker, client, undo: undo) { () throws(CommandError) in
+            try approval.sendApproved(.put("\(path)?wait=false", []), client)
+        }
         report(on: member, named: name, from: before, to: last, client)
         guard approval.refusesHarm else { return }
         // Another node may have failed or been drained meanwhile.
@@ -85,26 +94,36 @@ struct NodeDrainCommand: Command {
         if let drained = last.nodes.first(where: { $0.id == member.id }) { warnIfUnsafe(drained, last) }
     }
 
-    /// Refuses `--wait` beside an older node, which would ignore the parameter if it got the request.
-    private func checkWaiting(for member: StatusDocument.Node, _ status: StatusDocument) throws(CommandError) {
-        let older = status.nodes.filter { node in
-            status.featureLevel == nil || node.featureLevel.map { $0 < FeatureLevel.fourth.rawValue } == true
+    /// Returns whether the cluster has the feature level for that or can rise to it, and says why connections will be
+    /// cut otherwise. The drain goes ahead without `--wait`, because a member that is down must not prevent it.
+    private func canLetConnectionsRun(of member: StatusDocument.Node, _ status: StatusDocument) throws(CommandError)
+        -> Bool
+    {
+        let needed: Int = Int(FeatureLevel.fourth.rawValue)
+        let hasLevel: Bool = (status.featureLevel ?? 0) >= needed
+        let lacking: [String] = status.nodes.filter { node in
+            !hasLevel && (!node.alive || (node.featureLevel ?? 0) < needed)
+        }.map(\.name)
+        let reason: String =
+            "feature level \(needed); start or upgrade \(printable(lacking.joined(separator: ", "))) first"
+        if waits, !lacking.isEmpty { throw CommandError(.failure, "--wait needs \(reason), or drain without it") }
+        guard member.alive, status.leadsOrHoldsAddress(member.id) || member.ownedConnectionsText != nil else {
+            return lacking.isEmpty
         }
-        guard older.isEmpty else {
-            let names = printable(older.map(\.name).joined(separator: ", "))
-            throw CommandError(.failure, "--wait needs feature level 4; upgrade \(names) first, or drain without it")
-        }
-        if member.alive, member.forwarding == nil || member.forwarding?.obstacle != nil {
+        if member.forwarding == nil || member.forwarding?.obstacle != nil {
             Terminal.writeNotice("\(printable(member.name)) does not forward connections, so moveTimeout applies")
+        } else if !lacking.isEmpty {
+            Terminal.writeNotice("moveTimeout applies, because letting connections run needs \(reason)")
         }
+        return lacking.isEmpty
     }
 
     /// Shows the progress of the drain, and returns the status in which it has finished.
     private func follow(
-        _ member: StatusDocument.Node, named name: String, holding addresses: [String], _ client: ClusterAdminClient,
-        undo: () -> Bool
+        _ member: StatusDocument.Node, named name: String, _ tracker: inout DrainTracker, _ client: ClusterAdminClient,
+        undo: () -> Bool, endWaiting: () throws(CommandError) -> Void
     ) throws(CommandError) -> StatusDocument {
-        var tracker = DrainTracker(of: member, holding: addresses, waitsForLastConnection: waits, at: .now())
+        let start: Instant = .now()
         while true {
             let status = try client.status()
             if let line = tracker.observe(status, at: .now()) { Terminal.writeNotice(line) }
@@ -126,7 +145,12 @@ struct NodeDrainCommand: Command {
                 }
                 throw CommandError(.failure, "\(name) is drained but still \(remainder); see `gwnode status`")
             }
-            sleep(for: .milliseconds(waits ? 250 : 50))
+            let elapsed: Nanoseconds = Instant.now() - start
+            if let timeout, elapsed >= timeout, tracker.isWaiting {
+                try endWaiting()
+                tracker.endWaiting(at: .now())
+            }
+            sleep(for: .milliseconds(elapsed > .seconds(2) ? 250 : 50))
         }
     }
 

@@ -89,7 +89,7 @@ extension ClusterTests {
             #expect(eventually { cluster.status()?.leader == 4 ? true : nil } == true)
         }
 
-        @Test func onlyADrainThatWaitsRaisesTheFeatureLevel() throws {
+        @Test func aDrainWaitsUnlessItHasNoTimeAndOnlyThenRaisesTheFeatureLevel() throws {
             let cluster = try TestCluster()
             try cluster.waitUntilCaughtUp()
             let name = "gw\(try cluster.leader())"
@@ -98,12 +98,12 @@ extension ClusterTests {
                 #expect(drain.status == 0, "\(drain.output)")
                 return try cluster.run(["status", "--format", "json"]).output.filter { !$0.isWhitespace }
             }
-            let plain = try status(after: [])
+            let plain = try status(after: ["--timeout", "0s"])
             #expect(plain.contains(#""complete":true"#) && plain.contains(#""wait":false"#))
             #expect(try !cluster.run(["status"]).output.contains("feature level 4"))
-            #expect(try status(after: ["--wait"]).contains(#""wait":true"#))
+            #expect(try status(after: []).contains(#""wait":true"#))
             #expect(try cluster.run(["status"]).output.contains("feature level 4"))
-            #expect(try status(after: []).contains(#""wait":false"#))
+            #expect(try status(after: ["--timeout", "0s"]).contains(#""wait":false"#))
         }
 
         @Test func drainedNodeTransfersLeadershipAndIsNotReelected() throws {

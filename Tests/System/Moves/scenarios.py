@@ -183,7 +183,7 @@ class Scenarios:
         self.say(" ".join(["drain", f"gw{n}", *options]))
         with (
             self.planned_move(),
-            contextlib.nullcontext() if "--wait" in options else self.mix.excuses.during(Cause.DRAIN_OR_STOP),
+            self.mix.excuses.during(Cause.DRAIN_OR_STOP) if "--timeout" in options else contextlib.nullcontext(),
         ):
             self.say(self.cluster.check_output("node", "drain", f"gw{n}", *options))
         self.cluster.crash(n)
@@ -194,11 +194,11 @@ class Scenarios:
 
     def drains(self, count):
         for _ in range(count):
-            self.drain_and_switch_off()
+            self.drain_and_switch_off("--timeout", "0s")
 
     def waiting_drains(self, count):
         for _ in range(count):
-            self.drain_and_switch_off("--wait")
+            self.drain_and_switch_off()
 
     def pause(self, paused, seconds):
         holder = self.holder()

@@ -1,4 +1,4 @@
-"""Stops nodes whose clients have no other node to go to. Argument: the binary."""
+"""Stops and drains nodes with requests in flight. Argument: the binary."""
 
 import contextlib
 import socket
@@ -11,6 +11,7 @@ from pathlib import Path
 from lab.checks import check
 from lab.cluster import Cluster
 from lab.network import CLIENT, VIP, Network, addresses_of, enter_namespaces, inside, on
+from lab.process import spawn
 from lab.waiting import TIMEOUT, wait_for
 
 PORT = 8080
@@ -48,6 +49,8 @@ def a_draining_node_votes_and_prolongs_no_outage(cluster: Cluster, backend: sock
             cluster.kill(leader)
             exit_code = cluster.processes.pop(draining).wait(PROMPT_EXIT_SECONDS)
             check("its drain ends once nobody holds the address", holds=exit_code == 0)
+            log = (cluster.folder / f"{machine}.log").read_text()
+            check("it says that it has cut the request", holds="stopping: cut 1 connection " in log)
 
 
 def a_sole_voter_finishes_its_requests(cluster: Cluster, backend: socket.socket) -> None:
@@ -75,6 +78,45 @@ def clients_are_served_until_the_hook_has_released(cluster: Cluster, backend: so
             check("a new client is served during the release", holds=client.recv(4096).startswith(b"HTTP/1.1 204"))
     hook.with_suffix(".releasing").unlink()
     cluster.processes.pop(1).wait(TIMEOUT)
+
+
+@contextlib.contextmanager
+def open_stream(cluster: Cluster, backend: socket.socket) -> Iterator[tuple[int, socket.socket, socket.socket]]:
+    """Yields the holder, and both ends of a response that has begun and has no end."""
+    cluster.wait_for_status(0)
+    holder = cluster.wait_for_leader()
+    with socket.create_connection((VIP, PORT), TIMEOUT) as client:
+        client.sendall(REQUEST)
+        with wait_for("the request", lambda: accept_request(backend)) as server:
+            server.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\n")
+            client.recv(4096)
+            yield holder, client, server
+
+
+def seconds_left(cluster: Cluster, node: int) -> int:
+    forwarding = cluster.status(node)["nodes"][node - 1].get("forwarding", {})
+    return forwarding.get("endsInSeconds", 0) if forwarding.get("ownedConnections") else 0
+
+
+def a_drain_lets_streams_run_until_its_timeout(cluster: Cluster, backend: socket.socket) -> None:
+    with open_stream(cluster, backend) as (holder, client, server):
+        command = [cluster.binary, "node", "drain", f"gw{holder}", "--admin", cluster.admin(holder)]
+        drain = spawn(command, cluster.folder / "drain.log")
+        wait_for("most of an hour for the stream", lambda: seconds_left(cluster, holder) > 3000)
+        server.sendall(b"x")
+        check("the stream continues, and the drain waits", holds=client.recv(1) == b"x" and drain.poll() is None)
+        report = cluster.check_output("node", "drain", f"gw{holder}", "--timeout", "100ms")
+        check("--timeout cuts it, and says so", holds="cut 1 request" in report)
+        check("the first drain returns too", holds=drain.wait(TIMEOUT) == 0)
+    cluster.check_output("node", "undrain", f"gw{holder}")
+
+
+def a_stop_says_what_it_cuts(cluster: Cluster, backend: socket.socket) -> None:
+    with open_stream(cluster, backend) as (holder, _, _):
+        cluster.stop(holder)
+    log = (cluster.folder / f"gw{holder}.log").read_text()
+    check("a stop counts what it cuts", holds="stopping: cut 1 connection " in log)
+    check("it advises a drain", holds=f"`gwnode node drain gw{holder}` before a stop" in log)
 
 
 def accept_request(backend: socket.socket) -> socket.socket | None:
@@ -118,6 +160,9 @@ def main() -> None:
         hook.chmod(0o755)
         with started(network, 1, virtualAddress={"provider": "exec", "command": str(hook)}) as (cluster, backend):
             clients_are_served_until_the_hook_has_released(cluster, backend, hook)
+    with started(network, 3, moveTimeout="0.5s") as (cluster, backend):
+        a_drain_lets_streams_run_until_its_timeout(cluster, backend)
+        a_stop_says_what_it_cuts(cluster, backend)
     with started(network, 3) as (cluster, backend):
         a_draining_node_votes_and_prolongs_no_outage(cluster, backend)
 

@@ -159,13 +159,16 @@ import Testing
         #expect(node.storage.withLock { $0.lastUpload?.files.first?.source.utf8.count } == size)
     }
 
-    @Test func drainWaitsOnlyIfAsked() throws {
+    @Test func drainWaitsUnlessToldNotTo() throws {
         for query in ["", "?wait=true", "?wait=false"] {
             #expect(try put("/v1/members/2/drain\(query)", "").hasPrefix("HTTP/1.1 202 "))
         }
         #expect(try put("/v1/members/2/drain?wait=1h", "").hasPrefix("HTTP/1.1 400 "))
         let id = NodeID(2)
-        #expect(node.storage.withLock { $0.memberRequests } == [.drain(id), .drainWithoutTimeout(id), .drain(id)])
+        #expect(
+            node.storage.withLock { $0.memberRequests } == [
+                .drainWithoutTimeout(id), .drainWithoutTimeout(id), .drain(id),
+            ])
     }
 
     @Test func onlyChangesThatClientsNoticeNameLaggingNodes() throws {

@@ -97,7 +97,7 @@ extension ChangeReview {
         harms += Self.lostFaultTolerance(without: node, status)
         if node.alive, let owned = node.ownedConnectionsText {
             harms.append(
-                "\(owned); the removal cuts them after 10 s, and `gwnode node drain \(node.name) --wait` does not")
+                "\(owned); the removal cuts them after 10 s, and `gwnode node drain \(node.name)` does not")
         }
         let stranded = status.virtualAddresses.filter { $0.needs != nil && $0.readyNodes == [node.id] }
         harms += stranded.prefix(3).map {

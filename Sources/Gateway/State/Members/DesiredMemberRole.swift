@@ -32,7 +32,8 @@ package struct MemberChangeCommand: Equatable, Sendable {
         /// The feature level that this request needs, or nil if level 1 suffices.
         package var levelRequirement: FeatureLevelRequirement? {
             switch self {
-            case .drainWithoutTimeout: FeatureLevelRequirement(level: .fourth, feature: "`node drain --wait`")
+            case .drainWithoutTimeout:
+                FeatureLevelRequirement(level: .fourth, feature: "a drain that lets connections finish")
             case .demote: FeatureLevelRequirement(level: .fourth, feature: "`members demote`")
             case .add, .promote, .remove, .drain, .undrain: nil
             }

@@ -19,8 +19,8 @@ import gwnode
         return status
     }
 
-    private func tracker(waits: Bool = false) throws -> DrainTracker {
-        DrainTracker(of: try status(connections: 0).nodes[1], waitsForLastConnection: waits, at: Self.start)
+    private func tracker() throws -> DrainTracker {
+        DrainTracker(of: try status(connections: 0).nodes[1], waitsForAllAddresses: false, at: Self.start)
     }
 
     @Test func waitsForTheMoveAndThenForTheConnections() throws {
@@ -39,7 +39,8 @@ import gwnode
 
     @Test(arguments: [(false, UInt64(65)), (true, 3665)])
     func givesUpOnlyAfterTheNodeShouldHaveEndedTheRest(waits: Bool, seconds: UInt64) throws {
-        var tracker = try tracker(waits: waits)
+        var tracker = try tracker()
+        if !waits { tracker.endWaiting(at: Self.start) }
         let moved = Self.start + .seconds(3)
         var election = try status(connections: 3)
         election.leader = nil
@@ -47,6 +48,13 @@ import gwnode
         _ = tracker.observe(election, at: moved + .seconds(1))
         _ = tracker.observe(try status(connections: 3), at: moved + .seconds(2))
         #expect(tracker.deadline == moved + .seconds(seconds))
+    }
+
+    @Test func aTimeoutShortensTheWaitForConnections() throws {
+        var tracker = try tracker()
+        _ = tracker.observe(try status(connections: 3), at: Self.start)
+        tracker.endWaiting(at: Self.start + .seconds(100))
+        #expect(tracker.deadline == Self.start + .seconds(165))
     }
 
     @Test func waitsForAnAddressThatNoOtherNodeHasClaimed() throws {
@@ -59,7 +67,7 @@ import gwnode
     @Test func givesUpSoonIfAReleasedAddressFindsNoHolder() throws {
         var status = try status(connections: 0, isComplete: true)
         var tracker = DrainTracker(
-            of: status.nodes[1], holding: [status.virtualAddresses[0].address], waitsForLastConnection: true,
+            of: status.nodes[1], holding: [status.virtualAddresses[0].address], waitsForAllAddresses: true,
             at: Self.start)
         status.virtualAddresses[0].holder = nil
         _ = tracker.observe(status, at: Self.start)
@@ -80,26 +88,26 @@ import gwnode
         #expect(tracker.phase == .servingConnections)
         _ = tracker.observe(silent, at: Self.start + .seconds(10))
         #expect(tracker.phase == .finished)
-        var ofDeadNode = DrainTracker(of: silent.nodes[1], waitsForLastConnection: false, at: Self.start)
+        var ofDeadNode = DrainTracker(of: silent.nodes[1], waitsForAllAddresses: false, at: Self.start)
         _ = ofDeadNode.observe(silent, at: Self.start)
         #expect(ofDeadNode.phase == .finished)
     }
 
     @Test(arguments: [0, 3]) func removalEndsTheWaitingOnlyWithTheLastConnection(connections: Int) throws {
-        var (status, tracker) = try (status(connections: connections), tracker(waits: true))
+        var (status, tracker) = try (status(connections: connections), tracker())
         (status.nodes[1].drained, status.nodes[1].drain, status.nodes[1].transition) = (false, nil, .leaving)
         _ = tracker.observe(status, at: Self.start)
         #expect(tracker.phase == (connections == 0 ? .finished : .servingConnections))
     }
 
     @Test func anUndrainEndsTheWaiting() throws {
-        var tracker = try tracker(waits: true)
+        var tracker = try tracker()
         _ = tracker.observe(try SampleStatus.healthy(), at: Self.start)
         #expect(tracker.phase == .undrained)
     }
 
     @Test func progressIsLimitedToFewLines() throws {
-        var tracker = try tracker(waits: true)
+        var tracker = try tracker()
         var lines: [String] = []
         for (second, connections) in [(UInt64(0), 9), (1, 8), (5, 1), (20, 1), (65, 1)] {
             let line = tracker.observe(try status(connections: connections), at: Self.start + .seconds(second))

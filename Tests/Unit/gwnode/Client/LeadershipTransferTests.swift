@@ -97,7 +97,7 @@ private final class ScriptedElections: Sendable {
                 == "the move cut 3 connections that gw3 still served, because gw2 does not forward connections\n")
         #expect(
             ChangeReview(of: .memberRemoval(before.nodes[2], before), at: .now()).harms.last
-                == "gw3 still serves 3 connections; the removal cuts them after 10 s, and `gwnode node drain gw3 --wait` does not"
+                == "gw3 still serves 3 connections; the removal cuts them after 10 s, and `gwnode node drain gw3` does not"
         )
     }
 

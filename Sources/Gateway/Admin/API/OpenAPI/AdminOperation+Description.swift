@@ -277,8 +277,8 @@ extension AdminOperation {
                 query: [
                     .query(
                         "wait",
-                        "Let the node serve its connections for up to an hour instead of moveTimeout. The response does "
-                            + "not wait; the node's `drain` in the status shows the progress.",
+                        "With false, the node serves its connections for moveTimeout instead of up to an hour. The "
+                            + "response does not wait; the node's `drain` in the status shows the progress.",
                         ["type": "string", "enum": ["true", "false"]])
                 ])
         case .undrainMember: .memberChange("Allows a drained node to lead again.")

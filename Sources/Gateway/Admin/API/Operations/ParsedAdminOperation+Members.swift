@@ -25,7 +25,8 @@ extension ParsedAdminOperation {
 
     static func drainRequest(_ request: AdminRequest, of node: NodeID) throws(Rejection) -> MemberChangeCommand.Request
     {
-        try isTrue("wait", in: request) ? .drainWithoutTimeout(node) : .drain(node)
+        let isAsked: Bool = try isTrue("wait", in: request)
+        return isAsked || request.query["wait"] == nil ? .drainWithoutTimeout(node) : .drain(node)
     }
 
     static func isTrue(_ parameter: String, in request: AdminRequest) throws(Rejection) -> Bool {

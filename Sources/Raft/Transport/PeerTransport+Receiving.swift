@@ -20,7 +20,7 @@ extension PeerTransport {
                 handleFrame(try PeerFrameBody.decode(body), from: connection, at: now)
             }
         } catch {
-            let reason = "it uses TLS, but this node has no nodeCertificate"
+            let reason = "it uses TLS, but this node has no nodeCertificate, and none from the cluster"
             return refuse(connection, looksLikeTLS ? reason : "protocol error: \(error)", at: now)
         }
         if connection.isRemoved { return }
@@ -70,7 +70,9 @@ extension PeerTransport {
     private func refuse(_ connection: PeerConnection, _ error: TLSError, at now: Instant) {
         if error == .notTLS, !connection.isDialed {
             connection.sendFinalPlaintextFrame(
-                .refusal("it does not speak TLS, which this node requires; see nodeCertificate"))
+                .refusal(
+                    "it does not speak TLS, which this node requires; see nodeCertificate. In a cluster with its own CA, "
+                        + "a new node needs `gwnode join --config`, and one that has lost its data also a new id"))
         }
         refuse(connection, "\(error)", at: now)
     }

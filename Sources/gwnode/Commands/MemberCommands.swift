@@ -37,7 +37,8 @@ struct MembersAddCommand: Command {
         summary: "Adds a node to a cluster that was set up by hand.",
         details: """
             Run it on any node, then start the new node with `join: true` in its node file. The new node copies the \
-            cluster's state and becomes a voter once it has caught up.
+            cluster's state and becomes a voter once it has caught up. If the cluster has its own CA, the command \
+            prints a `gwnode join` that fetches the new node's certificate before its first start.
             """,
         examples: [
             (
@@ -77,6 +78,12 @@ struct MembersAddCommand: Command {
         Terminal.write("\(name) (\(id)) was added to the cluster; it \(futureRole)\n")
         Terminal.write("Its node file needs `join: true` and these peers:\n")
         Terminal.write(MemberListFormatter.peers(try client.status().nodes))
+        guard try client.send(expecting: AuthorityDocument.self, .get("/v1/ca")).certificate != nil else { return }
+        let token: NewJoinTokenDocument = try client.send(
+            expecting: NewJoinTokenDocument.self, .post("/v1/join-tokens", json: JoinTokenRequestDocument(uses: 1)))
+        Terminal.write(
+            "Before its first start, and before \(token.expiryText), fetch its certificate there:\n"
+                + "  \(token.joinCommand) --config \(ServiceEnvironment.nodeFile)\n")
     }
 }
 
@@ -200,10 +207,10 @@ struct MembersSecureCommand: Command {
         summary: "Gives the cluster its own CA, and each node a new key.",
         details: """
             A cluster that was set up by hand switches to TLS without an outage, and accepts `gwnode join` from then \
-            on. All members must be running. A rotation also revokes all join tokens.
+            on. A new cluster does that by itself. All members must be running. A rotation also revokes all join tokens.
             """,
         examples: [
-            ("gwnode members secure", "Secure a cluster that was set up by hand"),
+            ("gwnode members secure", "Secure a cluster that runs without TLS"),
             ("gwnode members secure --rotate", "After a machine was stolen"),
         ])
 

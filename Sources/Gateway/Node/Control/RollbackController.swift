@@ -76,7 +76,7 @@ final class RollbackController {
             if view.raft.hasQuorum { startRead() }
         }
         let advice = RollbackAdvice(
-            directory, view.raft, joinsWithTokens: view.state.trust.authority != nil, configPath: configPath)
+            directory, view.raft, joinsWithTokens: context.configuration.peers.isEmpty, configPath: configPath)
         for peer in peers { refusedSince[peer.id] = peer.isRolledBack ? refusedSince[peer.id] ?? now : nil }
         let refused: [NodeID] = peers.map(\.id).filter { now - (refusedSince[$0] ?? now) >= Self.adviceDelay }
         let problems = advice.problems(intactNode: verdict?.intactNode, rolledBackPeers: refused, at: .now())

@@ -96,7 +96,9 @@ final class JoinServer: Sendable {
         if let refusal = state.refusal(of: admission, at: .now()) {
             throw Refusal(reason: "\(refusal)", isRetryable: refusal.isRetryable)
         }
-        try check(machine, against: state)
+        // The addresses of an announced member are the operator's, and may be host names.
+        let isKnown: Bool = state.announcedMember(for: admission) != nil || state.trust.node(with: key) != nil
+        if !isKnown { try check(machine, against: state) }
         // Without the CA's key this node could not finish, so it must not spend a use of the token.
         _ = try signer(in: state)
         let change = TrustChange(.admit(admission), author: "join token \(token)", at: .now())

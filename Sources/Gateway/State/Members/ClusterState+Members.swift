@@ -23,7 +23,10 @@ extension ClusterState {
     private mutating func add(_ record: MemberRecord, as role: DesiredMemberRole, _ change: MemberChangeCommand)
         -> StateCommandOutcome
     {
-        if trust.authority != nil || trust.rotation != nil { return .refused(.trust(.needsJoin)) }
+        if level < ClusterTrust.announcementRequirement.level, trust.authority != nil || trust.rotation != nil {
+            return .refused(.trust(.needsJoin))
+        }
+        if trust.rotation != nil { return .refused(.trust(.rotationInProgress)) }
         if let refusal = conflict(of: record) { return .refused(.member(refusal)) }
         if members.count == Limit.members { return .refused(.tooMany(what: "members", limit: Limit.members)) }
         members[record.id] = record

@@ -55,9 +55,10 @@ extension ClusterState {
         if trust.rotation != nil { return .rotationInProgress }
         if let known = trust.node(with: admission.key).flatMap({ members[$0] }) {
             if desiredRoles[known.id] == .removed { return .stillLeaving(name: known.name) }
-            let isSame = known.name == admission.name && known.raft == "\(admission.raft)"
+            let isSame = describes(known, admission)
             return isSame ? nil : .admittedDifferently(name: known.name, raft: known.raft)
         }
+        if announcedMember(for: admission) != nil { return nil }
         let others = members.values.filter { $0.id != admission.replaces && desiredRoles[$0.id] != .removed }
         if others.contains(where: { $0.name == admission.name }) { return .nameInUse(admission.name) }
         return others.filter { $0.raft == "\(admission.raft)" }.map(\.name).min().map {
@@ -65,10 +66,32 @@ extension ClusterState {
         }
     }
 
+    /// Returns the member that `members add` has announced for this machine, unless that already has a key.
+    package func announcedMember(for admission: NodeAdmission) -> NodeID? {
+        guard level >= ClusterTrust.announcementRequirement.level, admission.replaces == nil else { return nil }
+        return members.values.filter { member in
+            describes(member, admission) && member.version.isEmpty && trust.credentials[member.id] == nil
+                && desiredRoles[member.id] != .removed
+        }.map(\.id).min()
+    }
+
+    /// A member that was announced with a host name matches any address, because the state cannot resolve names.
+    private func describes(_ member: MemberRecord, _ admission: NodeAdmission) -> Bool {
+        let hasHostName: Bool = level >= ClusterTrust.announcementRequirement.level && SocketAddress(member.raft) == nil
+        return member.name == admission.name && (hasHostName || member.raft == "\(admission.raft)")
+    }
+
     /// The new member is a learner, so a machine that never starts cannot cost the cluster its quorum.
     private mutating func admit(_ admission: NodeAdmission, _ change: TrustChange) -> StateCommandOutcome {
         if let refusal = refusal(of: admission, at: change.at) { return .refused(.trust(refusal)) }
         if trust.node(with: admission.key) != nil { return .unchanged }
+        if let announced = announcedMember(for: admission) {
+            // With the token in its credential, the leader would promote a member that was announced as a learner.
+            let token: JoinToken.ID? = desiredRoles[announced] == .learner ? nil : admission.token
+            trust.credentials[announced] = NodeCredential(key: admission.key, token: token)
+            trust.joinTokens[admission.token]?.usesLeft -= 1
+            return .applied
+        }
         guard members.count < Limit.members else { return .refused(.tooMany(what: "members", limit: Limit.members)) }
         if let replaced = admission.replaces {
             let removal = apply(MemberChangeCommand(.remove(replaced), author: change.author, at: change.at))

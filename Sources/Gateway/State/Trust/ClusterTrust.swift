@@ -1,15 +1,20 @@
 import HTTP
+import Model
 import Posix
 import Raft
 import TLS
 
 /// The CA, node keys and join tokens of a cluster that manages its own certificates. It is empty in a cluster that was
-/// set up by hand, until `gwnode members secure` has run.
+/// set up by hand, until that has secured itself or `gwnode members secure` has run.
 package struct ClusterTrust: Equatable, Sendable {
     package enum Limit {
         package static let joinTokens = 64
         package static let certificateBytes = 4 << 10
     }
+
+    /// From this level, `members add` announces a member whose key a join supplies later.
+    package static let announcementRequirement: FeatureLevelRequirement = FeatureLevelRequirement(
+        level: .sixth, feature: "`members add` in a cluster with its own CA")
 
     package internal(set) var authority: ClusterAuthority?
     package internal(set) var credentials: [NodeID: NodeCredential] = [:]

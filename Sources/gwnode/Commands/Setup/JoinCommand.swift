@@ -18,6 +18,7 @@ struct JoinCommand: Command {
                 "--rejoin", "Set aside a node that was expelled, rolled back, renumbered or set up for another cluster."
             ),
             .flag("--witness", "Vote, but serve no clients and hold no address."),
+            .value("--config", "FILE", "Keep this hand-written node file, and only fetch the node's certificate."),
             .value("--timeout", "DURATION", "Time to wait for the cluster. Default: 5m."),
         ] + MachineOptions.syntax(defaultRaft: "the one from which it reaches HOST"),
         summary: "Adds this machine to a cluster.",
@@ -28,6 +29,8 @@ struct JoinCommand: Command {
 
             --rejoin stops the service, and moves the node file and the data into the folder `previous` of the data \
             directory. The new node file keeps your own settings. It changes nothing on an intact member that runs.
+
+            With --config, `gwnode members add` must have announced the node. The command starts nothing.
 
             Other users of this machine can see a token on the command line; --token-file avoids that.
             """,
@@ -50,6 +53,7 @@ struct JoinCommand: Command {
     var isWitness: Bool
     let timeout: Nanoseconds
     var machine: MachineOptions
+    private let handWrittenFile: String?
 
     init(_ arguments: ParsedArguments) throws(UsageError) {
         // The operands are not quoted in errors, because one of them is a secret.
@@ -71,45 +75,48 @@ struct JoinCommand: Command {
         }
         (self.host, replaces, isWitness) = (host, try arguments.name("--replace"), arguments.has("--witness"))
         (timeout, machine) = (.seconds(UInt64(try arguments.seconds("--timeout") ?? 300)), try .init(arguments))
-        rejoins = arguments.has("--rejoin")
+        (rejoins, handWrittenFile) = (arguments.has("--rejoin"), arguments.value("--config"))
+        let generating: [String] = [
+            "--replace", "--rejoin", "--witness", "--name", "--raft", "--remote-admin", "--interface", "--directory",
+        ]
+        if handWrittenFile != nil, let option = generating.first(where: { option in arguments.has(option) }) {
+            throw UsageError("--config and \(option) cannot be used together")
+        }
     }
 
     func run() throws(CommandError) {
+        if let handWrittenFile { return try AnnouncedJoin(self, nodeFile: handWrittenFile).run() }
         var procedure = try JoinProcedure(self)
         try procedure.run()
+    }
+
+    func readToken() throws(CommandError) -> JoinToken {
+        switch token {
+        case .argument(let token): token
+        case .file(let path): try JoinToken(file: path)
+        }
     }
 }
 
 /// Joins a cluster. The machine's key identifies it to the cluster, so every step can be repeated.
 private struct JoinProcedure {
-    private static let attemptTimeout = Nanoseconds.seconds(20)
-    private static let connectTimeout = Nanoseconds.seconds(3)
-    private static let retryInterval = Nanoseconds.milliseconds(500)
-    /// A follower may not have applied a token that was just created.
-    private static let unknownTokenAttempts = 4
-
     private var options: JoinCommand
     private var installation: NodeInstallation
     private var previous: PreviousNodeFile?
-    private let deadline: Instant
+    private let client: JoinClient
 
     init(_ options: JoinCommand) throws(CommandError) {
         self.options = options
         installation = try NodeInstallation(directory: options.machine.directory)
-        deadline = .now() + options.timeout
+        client = JoinClient(host: options.host, deadline: .now() + options.timeout)
     }
 
     mutating func run() throws(CommandError) {
-        let readToken = Result { [options] () throws(CommandError) -> JoinToken in
-            switch options.token {
-            case .argument(let token): token
-            case .file(let path): try JoinToken(file: path)
-            }
-        }
+        let readToken = Result { [options] () throws(CommandError) -> JoinToken in try options.readToken() }
         if let node = try installation.configuredNode() {
             let cluster =
                 options.rejoins
-                ? try outline(with: readToken.get()) : (try? readToken.get()).flatMap(outlineIfAvailable)
+                ? try client.outline(with: readToken.get()) : (try? readToken.get()).flatMap(client.outlineIfAvailable)
             let file = try PreviousNodeFile(path: installation.nodeFile)
             let defect: String? =
                 NodeInstallation.defect(of: node) ?? cluster.flatMap { absence(of: node, from: $0) }
@@ -130,7 +137,7 @@ private struct JoinProcedure {
         } else if options.rejoins, let path = OfflineDataDirectory.previousNodeFile(in: installation.dataDirectory),
             let file = try? PreviousNodeFile(path: path)
         {
-            succeed(file, in: try outline(with: readToken.get()))
+            succeed(file, in: try client.outline(with: readToken.get()))
         }
         let token = try readToken.get()
         let node = try installation.withExclusiveAccess { () throws(CommandError) in try join(with: token) }
@@ -140,22 +147,6 @@ private struct JoinProcedure {
             Terminal.write("The cluster removes it again unless it starts within \(minutes) minutes.\n")
         }
         try installation.start(node, within: options.timeout)
-    }
-
-    /// Returns nil if the cluster is unreachable or the token is spent, as they may be when the command is repeated.
-    private func outlineIfAvailable(with token: JoinToken) -> ClusterOutline? {
-        guard let key = try? PrivateKey.generate().publicKey,
-            case .response(.outline(let cluster), _) = attempt(JoinRequest(key: key, machine: nil), token)
-        else { return nil }
-        return cluster
-    }
-
-    private func outline(with token: JoinToken) throws(CommandError) -> ClusterOutline {
-        let key = try CommandError.wrap { () throws(TLSError) in try PrivateKey.generate().publicKey }
-        guard case (.outline(let cluster), _) = try send(JoinRequest(key: key, machine: nil), token) else {
-            throw Self.unexpectedResponse
-        }
-        return cluster
     }
 
     /// Two clusters can have the same name, and even the same CA after one was split from the other.
@@ -207,7 +198,7 @@ private struct JoinProcedure {
     ) {
         var settings = try chooseSettings(for: key, with: token)
         let choosesAddress = settings.raft.ip.isLoopback && options.machine.raft == nil && options.replaces == nil
-        let attemptDeadline = min(deadline, Instant.now() + Self.attemptTimeout)
+        let attemptDeadline = min(client.deadline, Instant.now() + JoinClient.attemptTimeout)
         while true {
             let machine = JoinRequest.Machine(
                 name: settings.name, raft: settings.raft, admin: settings.remoteAdmin, replaces: options.replaces)
@@ -215,13 +206,13 @@ private struct JoinProcedure {
             do throws(CommandError) {
                 let response = try settings.whileListening { () throws(CommandError) in
                     wasAddressFree = true
-                    return try send(JoinRequest(key: key, machine: machine), token).0
+                    return try client.send(JoinRequest(key: key, machine: machine), token).0
                 }
-                guard case .admitted(let grant) = response else { throw Self.unexpectedResponse }
+                guard case .admitted(let grant) = response else { throw JoinClient.unexpectedResponse }
                 return (settings, grant)
             } catch {
                 guard choosesAddress, Instant.now() < attemptDeadline else { throw error }
-                if !wasAddressFree { sleep(for: Self.retryInterval) }
+                if !wasAddressFree { sleep(for: JoinClient.retryInterval) }
                 settings = try chooseSettings(for: key, with: token)
                 if wasAddressFree, settings.raft == machine.raft, settings.name == machine.name { throw error }
             }
@@ -229,8 +220,9 @@ private struct JoinProcedure {
     }
 
     private func chooseSettings(for key: PublicKey, with token: JoinToken) throws(CommandError) -> GeneratedNodeFile {
-        guard case (.outline(let cluster), let source) = try send(JoinRequest(key: key, machine: nil), token) else {
-            throw Self.unexpectedResponse
+        guard case (.outline(let cluster), let source) = try client.send(JoinRequest(key: key, machine: nil), token)
+        else {
+            throw JoinClient.unexpectedResponse
         }
         let port = source.ip.isLoopback ? options.host.port : MachineOptions.defaultRaftPort
         let settings = try GeneratedNodeFile(
@@ -242,72 +234,5 @@ private struct JoinProcedure {
         // A node file that would be invalid must not cost a use of the token.
         _ = try installation.render(settings, id: NodeID(1))
         return settings
-    }
-
-    private static let unexpectedResponse = CommandError(
-        .failure, "cannot read the node's response; does it run another version of gwnode?")
-
-    /// Repeats the request until the cluster has decided, because all machines may be starting at the same time.
-    private func send(_ request: JoinRequest, _ token: JoinToken) throws(CommandError) -> (
-        JoinResponse, source: SocketAddress
-    ) {
-        var (unknownCount, reported) = (0, Set<String>())
-        while true {
-            let reason: String
-            switch attempt(request, token) {
-            case .response(.refused(let text, isRetryable: false), _): throw CommandError(.failure, text)
-            case .response(.refused(let text, isRetryable: true), _), .failure(let text): reason = text
-            case .response(let response, let source): return (response, source)
-            case .unknownToken:
-                unknownCount += 1
-                reason = "it does not know this join token"
-                guard unknownCount < Self.unknownTokenAttempts, Instant.now() < deadline else {
-                    throw CommandError(
-                        .failure,
-                        "\(options.host) does not know this join token; it may have expired or been revoked; create a new "
-                            + "one on a node of the cluster: gwnode join-tokens create")
-                }
-            }
-            guard Instant.now() < deadline else {
-                throw CommandError(
-                    .unreachable,
-                    "cannot join through \(options.host): \(reason); check the address, and that the firewall allows port "
-                        + "\(options.host.port)")
-            }
-            if unknownCount == 0, reported.insert(reason).inserted {
-                Terminal.writeNotice("waiting for \(options.host): \(printable(reason))")
-            }
-            sleep(for: Self.retryInterval)
-        }
-    }
-
-    private enum Outcome {
-        case response(JoinResponse, source: SocketAddress)
-        case unknownToken
-        case failure(String)
-    }
-
-    private func attempt(_ request: JoinRequest, _ token: JoinToken) -> Outcome {
-        do {
-            let channel = try connect()
-            channel.deadline = .now() + Self.attemptTimeout
-            switch try channel.present(token) {
-            case .unknownToken: return .unknownToken
-            case .notReady: return .failure("the node has no quorum, or is still starting")
-            case .proceed: try channel.send(request.encoded())
-            }
-            let response = try JoinResponse(decoding: channel.receive())
-            return channel.localAddress.map { .response(response, source: $0) } ?? .failure("the connection was lost")
-        } catch { return .failure("\(error)") }
-    }
-
-    private func connect() throws -> JoinChannel {
-        let addresses = try options.host.resolved()
-        for address in addresses.dropLast() {
-            if let channel = try? JoinChannel(connectingTo: address, deadline: .now() + Self.connectTimeout) {
-                return channel
-            }
-        }
-        return try JoinChannel(connectingTo: addresses[addresses.count - 1], deadline: .now() + Self.connectTimeout)
     }
 }

@@ -32,14 +32,21 @@ struct JoinTokensCreateCommand: Command {
     }
 
     static func instructions(for token: NewJoinTokenDocument) -> String {
-        let address = HostPort(parsing: token.address)
-        let host = address.flatMap { $0.port == MachineOptions.defaultRaftPort ? $0.host : nil } ?? token.address
-        let expiry = token.expiresAt.prefix(16).replacing("T", with: " ")
-        return """
-            To add up to \(counted(token.usesLeft, "machine")) until \(printable(String(expiry))) UTC, run on each:
-              gwnode join \(printable(host)) \(printable(token.token))
+        """
+        To add up to \(counted(token.usesLeft, "machine")) until \(token.expiryText), run on each:
+          \(token.joinCommand)
 
-            """
+        """
+    }
+}
+
+extension NewJoinTokenDocument {
+    var expiryText: String { "\(printable(String(expiresAt.prefix(16).replacing("T", with: " ")))) UTC" }
+
+    var joinCommand: String {
+        let parsed: HostPort? = HostPort(parsing: address)
+        let host: String = parsed.flatMap { $0.port == MachineOptions.defaultRaftPort ? $0.host : nil } ?? address
+        return "gwnode join \(printable(host)) \(printable(token))"
     }
 }
 

@@ -54,8 +54,8 @@ struct NodeInstallation {
         guard node.peers.isEmpty else {
             throw CommandError(
                 .failure,
-                "\(nodeFile) was written by hand; `gwnode members secure` converts a running cluster, or move the file "
-                    + "away to start anew")
+                "\(nodeFile) was written by hand; to keep it, run `gwnode members add` on a member, and then "
+                    + "`gwnode join` with --config; or move the file away to start anew")
         }
         return node
     }

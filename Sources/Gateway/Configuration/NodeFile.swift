@@ -54,7 +54,8 @@ extension NodeConfiguration {
     /// Each field is declared with its type, because the compiler cannot infer this many in one expression.
     private static let fields: Schema<NodeConfiguration> = .object(
         clusterField, nodeField, dataDirectoryField, listenField, adminField, adminSocketField, adminTokenField,
-        adminTlsField, remoteAdminField, peersField, joinField, nodeCertificateField, encryptionKeyField,
+        adminTlsField, remoteAdminField, peersField, joinField, nodeCertificateField, allowPlaintextPeersField,
+        encryptionKeyField,
         virtualAddressField, witnessField, timingField, adaptiveLeaseField,
         moveTimeoutField, upgradeTimeoutField, moveConnectionsField,
         forwardConnectionsField, rebuildConnectionsField, gatewayFileField, workersField, engineField, limitsField,
@@ -91,8 +92,12 @@ extension NodeConfiguration {
             + "In peers, list this node and the current voters.")
     private static let nodeCertificateField: SchemaField<NodeCertificateFiles?> = .optional(
         "nodeCertificate", .nodeCertificate, parts: .refused,
-        "Use mutual TLS 1.3 between the nodes. "
-            + "`gwnode certificates` creates the files. Default: no encryption; the nodes trust their network.")
+        "Certificate for mutual TLS 1.3 between the nodes. `gwnode certificates` creates the files. Default: a new "
+            + "cluster issues its own, unless all peers are on loopback.")
+    private static let allowPlaintextPeersField: SchemaField<Bool> = .optional(
+        "allowPlaintextPeers", .boolean, default: false, parts: .refused,
+        "Let a cluster that is set up by hand stay without TLS between its nodes, as on a network that is encrypted "
+            + "and private. It takes effect only if every node has it, and never turns TLS off.")
     private static let virtualAddressField: SchemaField<VirtualIPProviderSettings> = .optional(
         "virtualAddress", .virtualAddressProvider, default: .none, parts: .refused,
         "How this node holds the virtual addresses.")
@@ -196,6 +201,10 @@ extension NodeConfiguration {
             hint: "remove one of them"
         )
         .rule(
+            at: "allowPlaintextPeers", { !$0.allowsPlaintextPeers || $0.certificate == nil },
+            message: "nodeCertificate turns TLS on", hint: "remove one of them"
+        )
+        .rule(
             at: "join", { !$0.join || $0.peers.count > 1 },
             message: "peers lists no other node to join", hint: "add the current voters to peers")
 
@@ -242,7 +251,7 @@ extension NodeConfiguration {
     private static let encryptionKeyField: SchemaField<String?> = .optional(
         "encryptionKey", .filePath, parts: .refused,
         "File with the key that encrypts secrets and private keys in the Raft log, snapshots and backups. The first node "
-            + "creates it. With nodeCertificate, the other nodes receive it automatically; otherwise, copy it to them. "
+            + "creates it. The other nodes receive it over TLS; without TLS, copy it to them. "
             + "Default: encryption.key in dataDirectory.")
 
     private static let nameServersField: SchemaField<[SocketAddress]> = .optional(
@@ -259,7 +268,7 @@ extension NodeConfiguration {
         "moveTimeout", .duration(from: .zero, to: maxMoveTimeout), parts: .refused,
         "Time that requests and streams get to finish in a planned move of the virtual addresses; at least 0.5s "
             + "is granted. Default: 10s if the node is drained or stopped, and otherwise 2s. With forwardConnections, "
-            + "other moves and `gwnode node drain --wait` default to an hour."
+            + "other moves default to an hour, and a drain allows an hour until its --timeout."
     ).example("\"30s\"")
 
     private static let upgradeTimeoutField: SchemaField<Nanoseconds> = .optional(
@@ -282,7 +291,7 @@ extension NodeConfiguration {
         cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress], admin: AdminAddress,
         adminSocket: AdminSocketPermissions?, adminToken: String?, adminTLS: Bool, remoteAdmin: RemoteAdminSettings?,
         peers: [Peer]?, join: Bool,
-        certificate: NodeCertificateFiles?, encryptionKey: String?,
+        certificate: NodeCertificateFiles?, allowsPlaintextPeers: Bool, encryptionKey: String?,
         virtualAddress: VirtualIPProviderSettings, isWitness: Bool,
         timing: FailoverTimingProfile, adaptsLease: Bool,
         moveTimeout: Nanoseconds?, upgradeTimeout: Nanoseconds, movesConnections: Bool,
@@ -299,7 +308,8 @@ extension NodeConfiguration {
             adminSocket: adminSocket ?? .standard, adminToken: adminToken, adminTLS: adminTLS, remoteAdmin: remoteAdmin,
             peers: (peers ?? []).sorted { $0.id < $1.id },
             join: join,
-            certificate: certificate, encryptionKey: encryptionKey, virtualAddress: virtualAddress,
+            certificate: certificate, allowsPlaintextPeers: allowsPlaintextPeers,
+            encryptionKey: encryptionKey, virtualAddress: virtualAddress,
             isWitness: isWitness, timing: timing, adaptsLease: adaptsLease,
             moveTimeout: moveTimeout,
             upgradeTimeout: upgradeTimeout, movesConnections: movesConnections,

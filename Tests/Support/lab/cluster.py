@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 import lzma
+import re
 import secrets
 import shutil
 import socket
@@ -16,7 +17,7 @@ from lab.checks import CheckError
 from lab.exits import ExitWatch
 from lab.network import Network, launcher
 from lab.ports import free_ports
-from lab.process import final_checks, spawn, stop
+from lab.process import final_checks, run, spawn, stop
 from lab.waiting import TIMEOUT, WaitError, wait_for
 
 TOKEN_FILE = "admin.token"
@@ -108,6 +109,14 @@ class Cluster:
         if tls:
             self.check_output("certificates", "init", "--directory", ".", via=[])
             self.check_output("certificates", "issue", "gw1.json5", "--directory", ".", via=[])
+
+    def fetch_certificate(self, node: int, steps: str) -> str:
+        """Runs the `gwnode join` from the output of `members add` on the node's machine, and returns its output."""
+        join = re.search(r"gwnode (join \S+ \S+) --config", steps)
+        if join is None:
+            raise CheckError(f"`members add` prints no `gwnode join`: {steps}")
+        node_file = str(self.folder / f"gw{node}.json5")
+        return run(*self.launcher(node), self.binary, *join[1].split(), "--config", node_file).stdout
 
     def write(self, name: str, document: Mapping[str, object]) -> None:
         (self.folder / name).write_text(json.dumps(document))
@@ -219,6 +228,11 @@ class Cluster:
             return bool(status.get("leader") and status.get("revision")) and all(n["alive"] for n in status["nodes"])
 
         wait_for("nodes that see each other", lambda: all(map(is_connected, self.nodes)))
+        self.wait_out_switch_to_tls()
+
+    def wait_out_switch_to_tls(self) -> None:
+        """A new cluster on a network reopens all its connections once its nodes have met."""
+        wait_for("TLS between the nodes", lambda: not any(self.folder.glob("data*/tls/new-cluster")))
 
     def wait_out_missing_voters_lease(self) -> None:
         """The lease is long while a voter is missing, and for a moment after its return."""

@@ -265,6 +265,7 @@ SYSTEM = [
         cores=0.3,
     ),
     namespaced("recovery", python("System/Recovery/main.py"), cores=0.3),
+    namespaced("securing", python("System/Securing/main.py"), cores=0.3),
     namespaced("lease", python("System/Lease/main.py"), cores=0.3),
     namespaced("dns-outage", python("System/DNSOutage/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.3),
     namespaced("routers", python("System/Routers/safety.py"), cores=0.2),

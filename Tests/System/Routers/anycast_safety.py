@@ -96,6 +96,7 @@ def main():
         lab.write_files(timing="cautious", virtualAddress=ROUTED)
         lab.start(*lab.nodes)
         wait_for("a holder", lambda: lab.announcers(ADDRESSES[0]))
+        lab.wait_out_switch_to_tls()
         apply(lab, ANYCAST)
         wait_for_announcers(lab, "with anycast, every node holds the addresses", [1, 2, 3])
         for node in lab.nodes:

@@ -123,7 +123,8 @@ def run(options, count):
         for node in lab.nodes[VOTERS:]:
             member = ["--id", str(node), "--name", f"gw{node}", "--raft", f"10.0.{node}.11:8101", "--learner"]
             connection = ["--ask", lab.admin(1), "--token-file", "admin.token"]
-            lab.check_output("members", "add", *member, "--admin", lab.admin(node), *connection, via=[])
+            steps = lab.check_output("members", "add", *member, "--admin", lab.admin(node), *connection, via=[])
+            lab.fetch_certificate(node, steps)
             lab.start(node)
         wait_for_routes(lab, lab.nodes)
         lab.wait_for_status(0)

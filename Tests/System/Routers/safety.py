@@ -106,6 +106,7 @@ def main():
         lab.start(*lab.nodes)
         outage = r"outage: gw\d: gw\d has no BGP connection"
         wait_for("a report of the missing daemon", lambda: re.search(outage, lab.run("status")[1]))
+        lab.wait_out_switch_to_tls()
         hung_machine(lab)
         planned_move(lab)
         stopped_gateway(lab)

@@ -67,6 +67,7 @@ class Testbed:
             self.install(node)
         self.cluster.start(*self.nodes)
         await self.wait(self.is_serving, "the cluster serves")
+        await asyncio.to_thread(self.cluster.wait_out_switch_to_tls)
 
     async def wait(self, condition, what):
         loop = asyncio.get_running_loop()

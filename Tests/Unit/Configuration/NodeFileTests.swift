@@ -78,6 +78,20 @@ private func problems(in text: String) -> [String] {
                 == ["join: peers lists no other node to join; add the current voters to peers"])
     }
 
+    @Test func onlyLoopbackOrAnExplicitChoiceLeavesPeersWithoutTLS() throws {
+        let own = "nodeCertificate: {authority: 'a', certificate: 'c', key: 'k'}"
+        let local = "{id: 1, name: 'gw1', raft: '127.0.0.1:8101', admin: '127.0.0.1:8091'}"
+        let remote = "{id: 2, name: 'gw2', raft: 'gw2:8101', admin: 'gw2:8091'}"
+        #expect(try read(file()).needsClusterAuthority)
+        #expect(try read(file(peers: "[\(local), \(remote)]")).needsClusterAuthority)
+        #expect(try !read(file(peers: "[\(local)]")).needsClusterAuthority)
+        #expect(try !read(file(rest: "allowPlaintextPeers: true")).needsClusterAuthority)
+        #expect(try !read(file(rest: own)).needsClusterAuthority)
+        #expect(
+            problems(in: file(rest: "allowPlaintextPeers: true, \(own)"))
+                == ["allowPlaintextPeers: nodeCertificate turns TLS on; remove one of them"])
+    }
+
     @Test func parsesAccessLogDestinations() throws {
         #expect(try read(file(rest: "accessLog: {to: 'off'}")).accessLog == nil)
         #expect(

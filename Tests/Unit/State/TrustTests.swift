@@ -44,6 +44,11 @@ import Testing
                         admin: address, replaces: replacing.map { NodeID($0) })))
         }
 
+        mutating func announce(_ id: UInt64, name: String, raft: String, votes: Bool = true) -> StateCommandOutcome {
+            let record = MemberRecord(id: NodeID(id), name: name, raft: raft, admin: "", version: "")
+            return state.apply(.changeMember(MemberChangeCommand(.add(record, votes: votes), author: "test", at: now)))
+        }
+
         mutating func start(_ id: UInt64) {
             var record = state.members[NodeID(id)]!
             record.version = "1"
@@ -132,6 +137,52 @@ import Testing
         _ = cluster.state.apply(.cleanUpMembers([NodeID(2)], at: cluster.now))
         #expect(cluster.state.trust.credentials.keys.sorted() == [NodeID(1), NodeID(3)])
         #expect(cluster.state.unusedNodeID == NodeID(4))
+    }
+
+    @Test(arguments: ["10.0.0.2:8101", "gw2.example.org:8101"], [false, true])
+    func anAnnouncedMemberKeepsItsIDAndRoleAndGetsOneKey(raft: String, votes: Bool) throws {
+        var cluster = try Cluster(uses: 3)
+        let id = NodeID(7)
+        #expect(cluster.announce(7, name: "gw2", raft: raft) == .refused(.trust(.needsJoin)))
+        _ = cluster.state.apply(.raiseLevel(.sixth, author: "test", at: cluster.now))
+        #expect(cluster.announce(7, name: "gw2", raft: raft, votes: votes) == .applied)
+        #expect(try cluster.admit(2) == .applied)
+        #expect(try cluster.admit(2) == .unchanged)
+        #expect(cluster.state.trust.node(with: Cluster.key(2).hash) == id && cluster.state.members[id]?.raft == raft)
+        #expect(try cluster.admit(3, name: "gw2") == .refused(.trust(.nameInUse("gw2"))))
+        cluster.start(7)
+        #expect(cluster.state.desiredRoles[id] == (votes ? .voter : .learner))
+        #expect(cluster.state.nextVoter(reachable: [id], allowsTwoVoters: true) == nil)
+    }
+
+    @Test func anAnnouncementAdmitsNoOtherAddressAndInterruptsNoRotation() throws {
+        var cluster = try Cluster()
+        _ = cluster.state.apply(.raiseLevel(.sixth, author: "test", at: cluster.now))
+        #expect(cluster.announce(7, name: "gw2", raft: "10.0.0.2:8101") == .applied)
+        #expect(try cluster.admit(3, name: "gw2") == .refused(.trust(.nameInUse("gw2"))))
+        try cluster.apply(.startRotation)
+        #expect(cluster.announce(8, name: "gw8", raft: "10.0.0.8:8101") == .refused(.trust(.rotationInProgress)))
+    }
+
+    @Test func onlyANewClusterSecuresItselfAndOnlyWithAllMembers() throws {
+        var state = ClusterState()
+        func remedy(isNew: Bool, isConnected: Bool = true, level: UInt8?) -> PlaintextRemedy? {
+            let members: [PlaintextRemedy.Member] = [
+                .init(name: "gw1", isConnected: true, newestLevel: 6),
+                .init(name: "gw2", isConnected: isConnected, newestLevel: level),
+            ]
+            return PlaintextRemedy(state.trust, isNewCluster: isNew, members: members)
+        }
+        #expect(remedy(isNew: true, level: 6) == .startRotation)
+        #expect(remedy(isNew: true, isConnected: false, level: 6) == .awaitMembers(["gw2"]))
+        #expect(remedy(isNew: true, level: nil) == .awaitMembers(["gw2"]))
+        #expect(remedy(isNew: false, level: 5) == .awaitUpgrade && remedy(isNew: false, level: nil) == .awaitUpgrade)
+        #expect(remedy(isNew: false, isConnected: false, level: 6) == .askOperator)
+        _ = state.apply(.raiseLevel(.third, author: "test", at: .now()))
+        _ = state.apply(.changeTrust(TrustChange(.startRotation, author: "test", at: .now())))
+        #expect(remedy(isNew: true, level: 6) == .awaitRotation)
+        state = try Cluster().state
+        #expect(remedy(isNew: true, level: 6) == nil && remedy(isNew: false, level: 6) == nil)
     }
 
     @Test func theSecondNodeVotesOnlyWithAThirdOrWithHold() throws {

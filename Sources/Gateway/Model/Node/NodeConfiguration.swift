@@ -31,9 +31,17 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// Whether this node, instead of bootstrapping a cluster, waits for `gwnode members add` to add it to a running
     /// one.
     package var join: Bool
-    /// The files for mutual TLS between nodes, or nil if the nodes trust their network. The paths are resolved like
+    /// The files for mutual TLS between nodes, or nil to leave that to the cluster's own CA. The paths are resolved like
     /// `dataDirectory`.
     package var certificate: NodeCertificateFiles?
+    package var allowsPlaintextPeers: Bool
+    /// Whether the nodes must use TLS, and only the cluster's own CA can give them certificates.
+    package var needsClusterAuthority: Bool {
+        guard certificate == nil, !allowsPlaintextPeers else { return false }
+        return (peers + [localPeer].compactMap(\.self)).contains { peer in
+            peer.raft.numericAddress?.ip.isLoopback != true
+        }
+    }
     /// The path of the file with the key that encrypts secrets in the replicated state, resolved like `dataDirectory`.
     /// If nil, a file in the data directory is used.
     package var encryptionKey: String?
@@ -123,7 +131,8 @@ package struct NodeConfiguration: Equatable, Sendable {
         cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress] = [:],
         admin: AdminAddress, adminSocket: AdminSocketPermissions = .standard, adminToken: String? = nil,
         adminTLS: Bool = false, remoteAdmin: RemoteAdminSettings? = nil, peers: [Peer],
-        join: Bool = false, certificate: NodeCertificateFiles? = nil, encryptionKey: String? = nil,
+        join: Bool = false, certificate: NodeCertificateFiles? = nil, allowsPlaintextPeers: Bool = false,
+        encryptionKey: String? = nil,
         virtualAddress: VirtualIPProviderSettings = .none, isWitness: Bool = false,
         timing: FailoverTimingProfile = .lan, adaptsLease: Bool = true,
         moveTimeout: Nanoseconds? = nil,
@@ -150,6 +159,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.peers = peers
         self.join = join
         self.certificate = certificate
+        self.allowsPlaintextPeers = allowsPlaintextPeers
         self.encryptionKey = encryptionKey
         self.virtualAddress = virtualAddress
         self.isWitness = isWitness

@@ -47,6 +47,7 @@ final class ControlLoop {
     private let members: MembershipController
     private let scaling: ScalingController
     private let trust: TrustController
+    private let plaintext: PlaintextController
     private let rollback: RollbackController
     private var lastMachine: LastMachineFile
     private let access: AdminAccessController
@@ -102,7 +103,8 @@ final class ControlLoop {
             succession: LeaderEligibilityController(node: node, raft: raft, mover: mover), anycast: anycast,
             avoid: { nodes in raft.perform { $0.avoid(nodes) } })
         placement = AddressPlacementController(context)
-        trust = TrustController(context, proposer)
+        trust = TrustController(context, proposer, encryption)
+        plaintext = PlaintextController(NodeAdminServices(context: context, reporter: reporter))
         lastTiming = LastTimingFile(dataDirectory: node.dataDirectory)
         crashes = CrashMonitor(context, proposer)
         problems = ProblemController(context, reporter, proposer)
@@ -164,6 +166,7 @@ final class ControlLoop {
         proposer.update()
         members.update(fitness.succession.eligibility)
         trust.update(members.rosters.adopted)
+        plaintext.update()
         rollback.update()
         lastMachine.saveIfDue(context, at: .now())
         hostNames.update()

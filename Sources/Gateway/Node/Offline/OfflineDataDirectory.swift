@@ -61,6 +61,7 @@ package struct OfflineDataDirectory: Sendable {
         try asOwner { node in
             let lock = try DirectoryLock(directory: node.dataDirectory)
             try NodeStorage.restore(snapshot, in: node.dataDirectory, disk: disk, owner: owner, cluster: cluster)
+            try NodeTrustFiles(dataDirectory: node.dataDirectory).markAsNewCluster(for: node)
             try finish(node)
             withExtendedLifetime(lock) {}
         }

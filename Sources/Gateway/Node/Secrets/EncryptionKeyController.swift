@@ -34,6 +34,8 @@ package final class EncryptionKeyController {
     /// The key with which a leader may seal ACME keys. It is nil while values are being sealed again, because
     /// certificates that still have the previous key would be taken for lost and ordered again.
     private(set) var acmeKey: SealingKey?
+    /// The key that is to replace the cluster's, because no node has that one.
+    private(set) var replacementKeyID: UInt64?
     /// Whether the configuration has names for ACME, and so needs a key although nothing may be sealed yet.
     var isNeededForACME = false
 
@@ -79,6 +81,7 @@ package final class EncryptionKeyController {
         let isAutomatic = hasPeerTLS || view.raft.membership.voters.count == 1
         shared.publish(keyring, timeout: .seconds(isAutomatic ? 10 : 3), at: now)
         plan = makePlan(view)
+        replacementKeyID = plan.isCurrentMissing ? plan.candidate : nil
         // Below feature level 3, nothing can be sealed again, and certificates with another key are ordered anew.
         let isResealing =
             state.secrets.keyID != nil

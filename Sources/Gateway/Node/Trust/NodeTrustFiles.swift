@@ -22,6 +22,7 @@ package struct NodeTrustFiles {
     static let directoryName = "tls"
 
     private static let title = "gwnode trusted peers 1"
+    private static let newClusterName: String = "new-cluster"
     private static let maxBytes = 64 << 10
 
     package let directory: String
@@ -93,6 +94,16 @@ package struct NodeTrustFiles {
         try write(ChecksummedTextFile(title: Self.title, lines: lines).encoded(), to: "peers")
     }
 
+    /// Notes that this node founds or restores a cluster that has to secure itself. The note outlasts a restart, because
+    /// the other founders may start much later.
+    func markAsNewCluster(for node: NodeConfiguration) throws(TLSError) {
+        if node.needsClusterAuthority, !node.join { try write([], to: Self.newClusterName) }
+    }
+
+    var isMarkedAsNewCluster: Bool { (try? exists(Self.newClusterName)) == true }
+
+    func unmarkAsNewCluster() { try? removeFile("\(directory)/\(Self.newClusterName)") }
+
     /// Returns nil if the cluster has never given this node a certificate.
     package func loadSettings() throws(TLSError) -> Settings? {
         let path = "\(directory)/peers"
@@ -141,7 +152,10 @@ extension RaftNodeOptions {
         let files = NodeTrustFiles(dataDirectory: node.dataDirectory)
         files.restrictKeyPermissions()
         let saved: NodeTrustFiles.Settings?
-        do throws(TLSError) { saved = try files.loadSettings() } catch { throw StartupError("\(error)") }
+        do throws(TLSError) {
+            if !OfflineDataDirectory.hasNodeData(node.dataDirectory) { try files.markAsNewCluster(for: node) }
+            saved = try files.loadSettings()
+        } catch { throw StartupError("\(error)") }
         certificate = saved.map { files.certificate(for: $0, of: node) } ?? node.certificate
         policy = saved?.policy ?? PeerPolicy()
     }

@@ -21,11 +21,11 @@ package final class TrustController {
     private enum Subject: String {
         case files = "node certificate"
         case rotation = "CA rotation"
-        case plaintext = "Raft port"
     }
 
     private let context: NodeContext
     private let proposer: AutomaticProposalSubmitter
+    private let encryption: EncryptionKeyController
     private let files: NodeTrustFiles
     private var adopted: ClusterTrust?
     private var adoptedRoster: MemberRoster?
@@ -36,9 +36,10 @@ package final class TrustController {
     private var node: NodeConfiguration { context.configuration }
     private var report: LocalNodeReportExtension { context.dataPlane.reportExtension }
 
-    init(_ context: NodeContext, _ proposer: AutomaticProposalSubmitter) {
+    init(_ context: NodeContext, _ proposer: AutomaticProposalSubmitter, _ encryption: EncryptionKeyController) {
         self.context = context
         self.proposer = proposer
+        self.encryption = encryption
         files = NodeTrustFiles(dataDirectory: context.configuration.dataDirectory)
     }
 
@@ -53,12 +54,16 @@ package final class TrustController {
             }
             // A node that has just joined replays states from before its admission, which are older than its files.
             guard let view = context.view.current, !view.raft.isReplaying, let state = view.served,
-                state.members[node.node.id] != nil
+                state.members[node.node.id] != nil,
+                state.trust.authority == nil || state.trust.credentials[node.node.id] != nil
             else { return }
-            if state.trust != adopted { try adopt(state.trust) }
+            if state.trust != adopted {
+                try adopt(state.trust)
+                nextProposal = now
+            }
             guard now >= nextProposal else { return }
             nextProposal = now + Self.proposalInterval
-            reportProblems(view)
+            reportRotation(view)
             if view.raft.hasQuorum, view.state.trust == adopted, let command = try nextCommand(view, at: now) {
                 proposer.propose(command, timeout: Self.proposalTimeout) {}
             }
@@ -141,9 +146,9 @@ package final class TrustController {
     {
         let keyring = context.dataPlane.keyring
         // A cluster's first key takes over only when a majority has it, which needs the TLS that this step brings.
-        guard let key = (state.encryptionKeyID ?? state.secrets.nextKeyID).flatMap({ keyring.keys[$0] }) else {
-            return nil
-        }
+        // So does the replacement for a key that a restore has lost.
+        let id: UInt64? = encryption.replacementKeyID ?? state.encryptionKeyID ?? state.secrets.nextKeyID
+        guard let key = id.flatMap({ keyring.keys[$0] }) else { return nil }
         let authority = try ClusterAuthority.generate(sealedWith: key)
         guard let signer = try authority.signer(keyring.open) else { return nil }
         var certificates: [NodeID: [UInt8]] = [:]
@@ -154,25 +159,17 @@ package final class TrustController {
         return .issue(authority, certificates)
     }
 
-    /// Only the leader reports these, because they concern the whole cluster.
-    private func reportProblems(_ view: ClusterStateView) {
-        let (trust, isLeader) = (view.state.trust, view.raft.role == .leader)
-        if isLeader, let rotation = trust.rotation {
-            let names = rotation.pending(in: MemberDirectory(of: view, node)).map(\.name).joined(separator: ", ")
-            report.recordProblem(
-                Subject.rotation.rawValue, .warning,
-                summary: "the cluster is replacing its CA" + (names.isEmpty ? "" : ", and waits for \(names)"),
-                effect: "no machine can join until all members have taken part; start or remove those that are down",
-                command: "gwnode members list")
-        } else {
-            report.resolveProblem(Subject.rotation.rawValue)
+    /// Only the leader reports this, because it concerns the whole cluster.
+    private func reportRotation(_ view: ClusterStateView) {
+        guard view.raft.role == .leader, let rotation = view.state.trust.rotation else {
+            return report.resolveProblem(Subject.rotation.rawValue)
         }
-        guard isLeader, trust.authority == nil, node.certificate == nil, let address = node.localPeer?.raft,
-            address.numericAddress?.ip.isLoopback != true
-        else { return report.resolveProblem(Subject.plaintext.rawValue) }
+        let names = rotation.pending(in: MemberDirectory(of: view, node)).map(\.name).joined(separator: ", ")
+        let verb: String = view.state.trust.authority == nil ? "creating" : "replacing"
         report.recordProblem(
-            Subject.plaintext.rawValue, .warning, summary: "the nodes communicate without TLS",
-            effect: "anyone who can reach port \(address.port) can read and change the cluster's state",
-            command: "gwnode members secure")
+            Subject.rotation.rawValue, .warning,
+            summary: "the cluster is \(verb) its CA" + (names.isEmpty ? "" : ", and waits for \(names)"),
+            effect: "no machine can join until all members have taken part; start or remove those that are down",
+            command: "gwnode members list")
     }
 }

@@ -172,7 +172,7 @@ struct SnapshotRestoreCommand: Command {
         let token = try restoreToken(for: voters)
         let incarnation = ClusterIncarnation(token: token, stateChecksum: archive.checksum, members: voters)
         try node.requireEmptyDirectory()
-        try checkTLS(of: node.configuration, wasSecured: state.cluster.trust.authority != nil)
+        try checkCertificate(of: node.configuration)
         if let loss = backup.keyLoss { Terminal.writeNotice("warning: \(loss)") }
         guard isConfirmed else {
             throw CommandError(
@@ -194,17 +194,13 @@ struct SnapshotRestoreCommand: Command {
     }
 
     /// The certificates that a cluster has issued to its nodes are lost with their data directories.
-    private func checkTLS(of node: NodeConfiguration, wasSecured: Bool) throws(CommandError) {
-        let alternative = "restore with `gwnode init --from BACKUP` and `gwnode join` instead"
-        if node.certificate?.key.hasPrefix("\(NodeTrustFiles(dataDirectory: node.dataDirectory).directory)/") == true {
-            throw CommandError(
-                .failure,
-                "nodeCertificate in \(configPath) names files that were lost with the data directory, so the node could not "
-                    + "start; move the node file away, and \(alternative)")
-        }
-        guard wasSecured, node.certificate == nil else { return }
-        Terminal.writeNotice(
-            "warning: the restored nodes communicate without TLS until you run `gwnode members secure`; to keep it, \(alternative)"
+    private func checkCertificate(of node: NodeConfiguration) throws(CommandError) {
+        let issued: String = "\(NodeTrustFiles(dataDirectory: node.dataDirectory).directory)/"
+        guard node.certificate?.key.hasPrefix(issued) == true else { return }
+        throw CommandError(
+            .failure,
+            "nodeCertificate in \(configPath) names files that were lost with the data directory, so the node could not "
+                + "start; move the node file away, and restore with `gwnode init --from BACKUP` and `gwnode join` instead"
         )
     }
 

@@ -56,6 +56,7 @@ final class NetworkCluster {
         for node in network.nodes { try write("gw\(node).json5", nodeFile(node)) }
         backend = try launch(Self.binary, ["demo-backend", "--listen", Self.backend, "--name", "b1"], log: "backend")
         for node in network.nodes { try start(node) }
+        try waitUntilSecured()
         let first = try waitForHolder()
         if hasNumberedBackend { try waitUntilNumberedBackendIsUp(at: first) }
     }
@@ -239,6 +240,17 @@ final class NetworkCluster {
             return holders[0]
         }
         return try #require(found, "one node holds the virtual address and serves it\n\(logs())")
+    }
+
+    /// A new cluster reopens all connections between its nodes when it switches to TLS.
+    private func waitUntilSecured() throws {
+        let isSecured = becomesTrue(every: 20) {
+            network.nodes.allSatisfy { node in
+                let path = "\(directory)/gw\(node)/tls/peers"
+                return (try? String(contentsOfFile: path, encoding: .utf8))?.contains("plaintext refused") == true
+            }
+        }
+        try #require(isSecured, "the nodes switch to TLS\n\(logs())")
     }
 
     /// A node's first health check may fail, and that one result decides as long as no other node has reported.

@@ -41,6 +41,8 @@ package struct ReplicatedState: Equatable, Sendable {
         cluster.drainedWithoutTimeout = []
         // The nodes' keys are not in a backup, and its join tokens may have been revoked since.
         cluster.trust = ClusterTrust()
+        // No backup has a first key that was not yet active, so the new CA would wait for it forever.
+        if cluster.encryptionKeyID == nil { cluster.secrets.nextKeyID = nil }
         cluster.leader = nil
         cluster.virtualAddressHolder = nil
         cluster.loans.clear()

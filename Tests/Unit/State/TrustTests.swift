@@ -185,6 +185,15 @@ import Testing
         #expect(remedy(isNew: true, level: 6) == nil && remedy(isNew: false, level: 6) == nil)
     }
 
+    @Test func aRestoreForgetsAFirstKeyThatWasNeverActive() {
+        var state = ReplicatedState()
+        _ = state.cluster.apply(.raiseLevel(.third, author: "test", at: .now()))
+        _ = state.cluster.apply(.changeSecrets(SecretChange(.introduceKey(7), author: "test", at: .now())))
+        #expect(state.cluster.secrets.nextKeyID == 7)
+        state.resetForRestore(with: [NodeID(1)])
+        #expect(state.cluster.secrets.nextKeyID == nil)
+    }
+
     @Test func theSecondNodeVotesOnlyWithAThirdOrWithHold() throws {
         var cluster = try Cluster()
         let all: Set = [NodeID(2), NodeID(3)]

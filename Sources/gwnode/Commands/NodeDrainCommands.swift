@@ -28,6 +28,7 @@ struct NodeDrainCommand: Command {
         ])
 
     private static let reportTimeout = Nanoseconds.seconds(2)
+    private static let silenceTimeout: Nanoseconds = .seconds(10)
 
     private let access: AdminClientOptions
     private let node: String
@@ -125,7 +126,7 @@ struct NodeDrainCommand: Command {
     ) throws(CommandError) -> StatusDocument {
         let start: Instant = .now()
         while true {
-            let status = try client.status()
+            let status: StatusDocument = try patientStatus(client)
             if let line = tracker.observe(status, at: .now()) { Terminal.writeNotice(line) }
             let remainder: String
             switch tracker.phase {
@@ -152,6 +153,16 @@ struct NodeDrainCommand: Command {
             }
             sleep(for: .milliseconds(elapsed > .seconds(2) ? 250 : 50))
         }
+    }
+
+    /// A drain can last an hour, so a moment in which no node answers must not end the command.
+    private func patientStatus(_ client: ClusterAdminClient) throws(CommandError) -> StatusDocument {
+        let deadline: Instant = .now() + Self.silenceTimeout
+        while Instant.now() < deadline {
+            if let status = try? client.status() { return status }
+            sleep(for: .milliseconds(250))
+        }
+        return try client.status()
     }
 
     private func warnIfUnsafe(_ node: StatusDocument.Node, _ status: StatusDocument) {

@@ -100,7 +100,8 @@ def seconds_left(cluster: Cluster, node: int) -> int:
 
 def a_drain_lets_streams_run_until_its_timeout(cluster: Cluster, backend: socket.socket) -> None:
     with open_stream(cluster, backend) as (holder, client, server):
-        command = [cluster.binary, "node", "drain", f"gw{holder}", "--admin", cluster.admin(holder)]
+        admins = ",".join(map(cluster.admin, cluster.nodes))
+        command = [cluster.binary, "node", "drain", f"gw{holder}", "--admin", admins]
         drain = spawn(command, cluster.folder / "drain.log")
         wait_for("most of an hour for the stream", lambda: seconds_left(cluster, holder) > 3000)
         server.sendall(b"x")
@@ -160,7 +161,7 @@ def main() -> None:
         hook.chmod(0o755)
         with started(network, 1, virtualAddress={"provider": "exec", "command": str(hook)}) as (cluster, backend):
             clients_are_served_until_the_hook_has_released(cluster, backend, hook)
-    with started(network, 3, moveTimeout="0.5s") as (cluster, backend):
+    with started(network, 3, timing="wan", moveTimeout="0.5s") as (cluster, backend):
         a_drain_lets_streams_run_until_its_timeout(cluster, backend)
         a_stop_says_what_it_cuts(cluster, backend)
     with started(network, 3) as (cluster, backend):

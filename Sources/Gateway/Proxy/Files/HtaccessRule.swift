@@ -38,6 +38,9 @@ enum HtaccessRule {
                 }
                 hasGrant = true
                 requiresKnownClient = requiresKnownClient || directive == "require" && !sections.contains(false)
+            } else if directive == "require" {
+                // Only local clients are granted access, which refuses all others.
+                isDenied = isDenied || !sections.contains(false)
             } else if words == ["satisfy", "any"] {
                 isAnySatisfying = true
             }

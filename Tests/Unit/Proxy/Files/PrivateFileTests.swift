@@ -63,6 +63,7 @@ import Testing
         ("Deny from all\nAllow from 192.0.2.1", 403, 200), ("Require all denied", 403, 403),
         ("Deny from all\nRequire user ann\nSatisfy any", 403, 200), ("Require valid-user\nSatisfy any", 200, 200),
         ("<LimitExcept GET>\nRequire valid-user\n</LimitExcept>", 200, 200), ("Allow from 192.0.2.1", 200, 200),
+        ("Require local", 403, 403), ("Require ip 127.0.0.1", 403, 403),
         ("Require all granted\nRequire not ip 192.0.2.1", 200, 200), ("Deny from all\nAllow from env=local", 200, 200),
     ])
     func aDirectoryForKnownClientsNeedsARouteThatChecksThem(rules: String, open: Int, checking: Int) throws {

@@ -91,6 +91,7 @@ extension GatewayConfiguration {
             }
         }, message: "redirectTo names a listener that has no tls", hint: "use the name of a listener with tls"
     ).notingEmptyAddressList.withListenerRules.withAddressRules.withAnycastRules.withRoutingRules
+        .countingUsesOfProviders
 }
 
 extension Schema where Value == GatewayConfiguration {
@@ -98,6 +99,18 @@ extension Schema where Value == GatewayConfiguration {
         Schema(shape, write: write) { node, reader in
             var gateway = read(node, &reader)
             gateway?.declaresNoAddresses = node["virtualAddresses"]?.elements?.isEmpty == true
+            return gateway
+        }
+    }
+
+    fileprivate var countingUsesOfProviders: Schema {
+        Schema(shape, write: write) { node, reader in
+            guard let gateway = read(node, &reader) else { return nil }
+            for (index, provider) in gateway.authProviders.enumerated() {
+                reader.countUses(ofSettingAt: "authProviders[\(index)]") {
+                    gateway.routes.count { route in route.behavior.auth.contains(.provider(provider.name)) }
+                }
+            }
             return gateway
         }
     }
@@ -159,7 +172,7 @@ extension Schema where Value == GatewayConfiguration {
         ).rule(
             since: .sixth, at: "routes", \.restrictsSignInRoutesBeyondEmail,
             message:
-                "email_verified is the only rule of a route with an \"oidc\" provider, and nearly every account meets it",
+                "a route with an \"oidc\" provider has no rule but email_verified, iss or aud, which nearly every account meets",
             hint: "set consumers on the route, or another claim or allowAnyUser: true on the provider"
         ).warning(
             unless: \.authenticatesForItsPlans,

@@ -10,17 +10,20 @@ extension Schema where Value == GatewayConfiguration {
             guard let gateway = read(node, &reader) else { return nil }
             let bypasses: [ClientCertificateBypass] = ClientCertificateBypass.all(in: gateway)
             if bypasses.isEmpty { return gateway }
-            // A part cannot see which hosts the other files name.
-            let named: Set<HostPattern> = Set(
-                gateway.routes.flatMap(\.hosts) + gateway.partGrants.flatMap(\.hosts)
-                    + (reader.part == nil ? [] : bypasses.flatMap(\.hosts)))
+            // A file cannot see the routes that other files have for a host.
+            let foreign: [HostPattern] =
+                reader.part == nil ? gateway.partGrants.flatMap(\.hosts) : bypasses.flatMap(\.hosts)
+            let sites: [HostPattern: [Route]] = Dictionary(
+                grouping: gateway.routes.flatMap { route in route.hosts.map { host in (host, route) } }, by: \.0
+            ).mapValues { pairs in pairs.map(\.1) }
             for (index, (route, source)) in zip(gateway.routes, node["routes"]?.listElements ?? []).enumerated() {
-                guard let bypass = bypasses.first(where: { $0.exposes(route, besideRoutesFor: named) }) else {
-                    continue
+                let hints = bypasses.lazy.compactMap { bypass in
+                    bypass.hint(ifExposing: route, sites: sites, foreign: foreign).map { hint in (bypass, hint) }
                 }
+                guard let (bypass, hint) = hints.first else { continue }
                 reader.inside(key: "routes") { reader in
                     reader.inside(index: index) { reader in
-                        reader.report(since: .sixth, at: source.offset, bypass.message(about: route), bypass.hint)
+                        reader.report(since: .sixth, at: source.offset, bypass.message(about: route), hint)
                     }
                 }
             }
@@ -49,17 +52,36 @@ private struct ClientCertificateBypass {
         }
     }
 
-    /// A route for further hosts is the protected site only if no route names the protected host itself.
-    func exposes(_ route: Route, besideRoutesFor named: Set<HostPattern>) -> Bool {
-        let isServed: Bool = route.listeners.isEmpty || isByName && route.listeners.contains(secure.name)
-        guard isServed, route.hasContent, route.behavior.accessLists.allSatisfy(\.clientSubjects.isEmpty) else {
-            return false
+    /// Returns the correction if the route serves a protected host without a certificate, and otherwise nil.
+    ///
+    /// - Parameter sites: The routes that name each host.
+    func hint(ifExposing route: Route, sites: [HostPattern: [Route]], foreign: [HostPattern]) -> String? {
+        guard route.listeners.isEmpty || isByName && route.isServed(on: secure), route.hasContent,
+            route.behavior.accessLists.allSatisfy(\.clientSubjects.isEmpty)
+        else { return nil }
+        let redirect: String = open.tls == nil ? "add redirectTo: \(quoted(secure.name)) to \(open.name), or " : ""
+        if !isByName, hosts.contains(where: { host in route.hosts.contains(where: host.includes) }) {
+            return "\(redirect)give the route clientSubjects: [\"*\"], or name its listeners"
         }
-        return hosts.contains { host in
-            route.hosts.contains { own in
-                host.includes(own) ? !isByName : own.includes(host) && !named.contains(host)
+        let exposed: HostPattern? = hosts.first { host in
+            route.hosts.contains { own in own != host && own.includes(host) } && !foreign.contains(host)
+                && standsIn(route, for: sites[host] ?? [])
+        }
+        return exposed.map { host in
+            "\(redirect)give \(host) a route for all listeners, with host: \(quoted("\(host)")) and clientSubjects: [\"*\"]"
+        }
+    }
+
+    /// Whether a route for further hosts is the protected site itself, or serves the site where its own routes do not.
+    private func standsIn(_ route: Route, for site: [Route]) -> Bool {
+        guard site.contains(where: \.hasContent) else { return true }
+        let isCovered: Bool = site.contains { own in
+            own.isServed(on: open) && own.paths.contains("/") && own.pathType == .prefix && own.match == .all
+        }
+        return !isByName && !isCovered
+            && site.contains { own in
+                own.upstreams.contains(where: route.upstreams.contains) || own.files != nil && route.files != nil
             }
-        }
     }
 
     private var isByName: Bool { open.name == secure.name }
@@ -67,12 +89,6 @@ private struct ClientCertificateBypass {
     func message(about route: Route) -> String {
         "route \(route.label) needs a client certificate on the listener \(secure.name), but none "
             + (isByName ? "under another name than those in clientCertificates.hosts" : "on \(open.name)")
-    }
-
-    var hint: String {
-        if isByName { return "give each of those hosts a route with host, or add clientSubjects: [\"*\"] to this one" }
-        let redirect: String = open.tls == nil ? "redirectTo: \(quoted(secure.name)) to \(open.name), or " : ""
-        return "add \(redirect)listeners: [\(quoted(secure.name))] to the route; if both should serve it, list both"
     }
 }
 
@@ -89,6 +105,8 @@ extension HostPattern {
 }
 
 extension Route {
+    fileprivate func isServed(on listener: Listener) -> Bool { listeners.isEmpty || listeners.contains(listener.name) }
+
     fileprivate var hasContent: Bool {
         switch action {
         case .upstream, .split, .files: true

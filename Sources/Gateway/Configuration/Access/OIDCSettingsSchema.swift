@@ -149,7 +149,7 @@ extension GatewayConfiguration {
     var restrictsSignInRoutes: Bool { restrictsSignInRoutes(by: { _ in true }) }
 
     var restrictsSignInRoutesBeyondEmail: Bool {
-        restrictsSignInRoutes(by: { $0 != "email_verified" }) || !restrictsSignInRoutes
+        restrictsSignInRoutes(by: { !["email_verified", "iss", "aud"].contains($0) }) || !restrictsSignInRoutes
     }
 
     private func restrictsSignInRoutes(by isRestrictive: (_ claim: String) -> Bool) -> Bool {

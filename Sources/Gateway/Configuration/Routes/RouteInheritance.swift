@@ -68,7 +68,7 @@ struct RouteInheritance {
             }
             inherited = Self.merged(inherited, over: settings)
         }
-        if required == nil { Self.refuseEmptyAllowLists(in: [routeMembers, inherited, defaults], &reader) }
+        if required == nil { Self.refuseEmptyAllowLists(of: route, in: [routeMembers, inherited, defaults], &reader) }
         let denyLists = [routeMembers, inherited, defaults].compactMap { level in
             level.first { $0.key == "deny" }?.value
         }
@@ -82,15 +82,18 @@ struct RouteInheritance {
     }
 
     /// An empty list lifts an inherited one. Without that, it is a list whose last entry was removed.
-    private static func refuseEmptyAllowLists(in levels: [[JSON5Member]], _ reader: inout SchemaReadingContext) {
+    private static func refuseEmptyAllowLists(
+        of route: JSON5Value, in levels: [[JSON5Member]], _ reader: inout SchemaReadingContext
+    ) {
         for key in ["allow", "consumers", "clientSubjects"] {
             let lists: [JSON5Value] = levels.compactMap { level in level.first { $0.key == key }?.value }
             guard let own = lists.first, !own.isInherited, lists.allSatisfy({ $0.elements?.isEmpty == true }) else {
                 continue
             }
+            let place: String = ["host", "path"].compactMap { route[$0]?.listElements.first?.string }.joined()
             reader.inside(key: key) { reader in
                 reader.report(
-                    since: .sixth, at: own.offset, "an empty list restricts nobody",
+                    since: .sixth, at: own.offset, "an empty list restricts nobody on \(place)",
                     "remove \(key) if you mean that; to refuse everybody, use respond: { status: 403 }")
             }
         }

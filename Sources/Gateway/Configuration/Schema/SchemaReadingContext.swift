@@ -116,6 +116,13 @@ struct SchemaReadingContext {
             UnsafeSetting(source: source, offset: offset, path: currentPath, message: message, hint: hint()))
     }
 
+    /// Records how many routes use the value at a key path, in case that is unsafe.
+    mutating func countUses(ofSettingAt path: String, _ count: () -> Int) {
+        for index in unsafeSettings.indices where unsafeSettings[index].path == path {
+            unsafeSettings[index].uses += count()
+        }
+    }
+
     /// Reports an invalid value. If the value is another gateway's syntax, a hint that translates it replaces `hint`.
     mutating func reject(_ node: JSON5Value, _ message: String, _ hint: String) {
         let keys = path.compactMap { if case .key(let key) = $0 { key } else { nil } }

@@ -9,9 +9,14 @@ package struct UnsafeSetting: Sendable {
         let index: Int
         let message: String
         let hint: String
+        let confirmingKey: String?
 
-        package init(in list: String, at index: Int, _ message: String, hint: String) {
+        /// - Parameter confirmingKey: A key with which the element itself says that it means this.
+        package init(
+            in list: String, at index: Int, _ message: String, hint: String, unlessSet confirmingKey: String? = nil
+        ) {
             (self.list, self.index, self.message, self.hint) = (list, index, message, hint)
+            self.confirmingKey = confirmingKey
         }
     }
 
@@ -24,6 +29,8 @@ package struct UnsafeSetting: Sendable {
     /// This identifies the setting across edits of its file, so positions belong in the hint.
     let message: String
     let hint: String
+    /// The number of routes that a shared setting makes unsafe. A change must not add to them either.
+    var uses: Int = 1
 
     package var problem: ConfigurationProblem { source.problem(at: offset, path: path, message: message, hint: hint) }
 
@@ -34,8 +41,9 @@ package struct UnsafeSetting: Sendable {
         if findings.isEmpty { return [] }
         let source: ConfigurationSourceText = ConfigurationSourceText(file: file, bytes: Array(text.utf8))
         let root: JSON5Value? = try? JSON5Parser.parse(source.bytes)
-        return findings.map { finding in
+        return findings.compactMap { finding -> UnsafeSetting? in
             let element: JSON5Value? = root?[finding.list]?.listElements.dropFirst(finding.index).first
+            if let key = finding.confirmingKey, element?[key] != nil { return nil }
             return UnsafeSetting(
                 source: source, offset: element?.offset ?? 0, path: "\(finding.list)[\(finding.index)]",
                 message: finding.message, hint: finding.hint)
@@ -49,9 +57,10 @@ extension [UnsafeSetting] {
 
     /// Returns the settings that an earlier version of their file did not have, wherever they have moved.
     package func added(since previous: [UnsafeSetting]) -> [UnsafeSetting] {
-        var known: [String: Int] = Dictionary(previous.map { setting in (setting.identity, 1) }, uniquingKeysWith: +)
+        var known: [String: Int] = Dictionary(
+            previous.map { setting in (setting.identity, setting.uses) }, uniquingKeysWith: +)
         return filter { setting in
-            known[setting.identity, default: 0] -= 1
+            known[setting.identity, default: 0] -= setting.uses
             return known[setting.identity, default: 0] < 0
         }
     }

@@ -16,14 +16,6 @@ struct Action: Equatable {
     var restrictsAccess: Bool { refuses || access != AccessList() || settings["auth"] != nil }
     var isForbidden: Bool { settings["respond"] == ["status": 403] }
 
-    func hasSameContent(as other: Action) -> Bool {
-        [
-            (settings["upstream"], other.settings["upstream"]),
-            (settings["files", "root"], other.settings["files", "root"]),
-        ]
-        .contains { own, others in own != nil && own == others }
-    }
-
     mutating func requirePassword(of group: String) {
         settings += ["auth": "basic", "consumers": .texts(["group:\(group)"])]
         // The gateway removes the password that it has checked, whereas the originals let the backend see it.

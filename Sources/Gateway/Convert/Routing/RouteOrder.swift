@@ -20,16 +20,23 @@ struct RouteOrder {
             for later in rivals[index] where order.routes[later] != nil {
                 let wins = isMoreSpecific(
                     (routes[index].match, paths[index]), than: (routes[later].match, paths[later]))
-                // `validate` asks for a priority where a route takes requests from an access rule with an expression, or
-                // from one for a longer path of the same content.
-                let (own, other): (Action, Action) = (routes[index].action, routes[later].action)
-                let hidesPath: Bool = paths[later].depth > paths[index].depth && own.hasSameContent(as: other)
-                let needsConfirmation =
-                    (paths[later].regex != nil || hidesPath) && other.restrictsAccess && !own.refuses
+                let needsConfirmation = mayEvade((routes[index], paths[index]), (routes[later], paths[later]))
                 priorities[index] = max(priorities[index], priorities[later] + (wins && !needsConfirmation ? 0 : 1))
             }
         }
         return routes.indices.compactMap { index in order.routes[index].map { ($0, paths[index], priorities[index]) } }
+    }
+
+    /// Whether `validate` may ask for a priority, because the first route takes requests from the second one's access rules.
+    private static func mayEvade(_ first: (route: Route, path: RoutePath), _ second: (route: Route, path: RoutePath))
+        -> Bool
+    {
+        let (own, other): (Action, Action) = (first.route.action, second.route.action)
+        guard other.restrictsAccess, !own.refuses else { return false }
+        let isCanary: Bool =
+            first.path.depth == second.path.depth && !first.route.match.fields.isEmpty && !own.restrictsAccess
+            && !other.refuses
+        return second.path.regex != nil || second.path.depth > first.path.depth || isCanary
     }
 
     /// Returns nil if comparing the routes would take too long.

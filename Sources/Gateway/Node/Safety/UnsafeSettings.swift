@@ -11,7 +11,8 @@ extension LoadedConfiguration where Value == GatewayConfiguration {
         let evaded: [UnsafeSetting.Finding] = value.evadedAccessRules.map { rule in
             UnsafeSetting.Finding(in: "routes", at: rule.route, rule.message, hint: rule.hint)
         }
-        let exposed: [UnsafeSetting.Finding] = node?.exposedListeners(in: value) ?? []
+        let exposed: [UnsafeSetting.Finding] =
+            node.map { node in node.exposedListeners(in: value) + node.exposedAdminRoutes(in: value) } ?? []
         return unsafeSettings + UnsafeSetting.locating(evaded + exposed, in: text, file: file)
     }
 }

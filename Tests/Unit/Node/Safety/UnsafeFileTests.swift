@@ -48,6 +48,11 @@ import Testing
         #expect(try judge("wiki", Self.part) == (["wiki:1"], 0))
     }
 
+    @Test func aFurtherRouteWithAnUnsafeProviderIsRefused() throws {
+        let main = Self.main().replacing("routes: []", with: "routes: [{ path: '/', respond: {}, auth: ['id'] }]")
+        #expect(try judge("main", main).added == ["main:1"])
+    }
+
     @Test func aMainFileMayNotMakeAPartUnsafe() throws {
         let clients = "clientCertificates: { authority: '/ca', mode: 'required' }"
         let listener = "{ name: 'https', port: 443, tls: { certificates: ['site'], \(clients) } }"

@@ -43,7 +43,7 @@ import Testing
     func aListenerWithoutClientCertificates(listeners: String, route: String, isUnsafe: Bool) throws {
         let found = try problems("{ upstream: 'a', \(route) }", listeners: listeners)
         #expect(found.map(\.path) == (isUnsafe ? ["routes[0]"] : []))
-        #expect(found.allSatisfy { $0.line == 2 && $0.hint.contains(#"listeners: ["https"]"#) })
+        #expect(found.allSatisfy { $0.line == 2 && $0.hint.contains(#"clientSubjects: ["*"]"#) })
     }
 
     @Test(arguments: [
@@ -55,9 +55,14 @@ import Testing
         #expect(found.map { $0.message.contains("under another name") } == (isUnsafe ? [true] : []))
     }
 
-    @Test func aDefaultSiteMayStandBesideAProtectedOne() throws {
-        let routes = "{ host: 'a.test', upstream: 'a', listeners: ['https'] }, { path: '/', upstream: 'b' }"
-        #expect(try problems(routes, listeners: "\(Self.web), \(Self.secure("hosts: ['a.test']"))") == [])
+    @Test(arguments: [
+        ("upstream: 'b', listeners: ['https']", false), ("upstream: 'a', listeners: ['https']", true),
+        ("upstream: 'a', clientSubjects: ['*']", false), ("path: '/old', redirect: 'https://b.test/'", true),
+    ])
+    func aDefaultSiteBesideAProtectedOne(site: String, isUnsafe: Bool) throws {
+        let routes = "{ host: 'a.test', \(site) }, { path: '/', upstream: 'a' }"
+        let found = try problems(routes, listeners: "\(Self.web), \(Self.secure("hosts: ['a.test']"))")
+        #expect(found.map(\.path) == (isUnsafe ? ["routes[1]"] : []))
     }
 
     @Test(arguments: [
@@ -77,6 +82,7 @@ import Testing
         ("127.0.0.1:9000", "", "auth: ['key']", true), ("127.0.0.1:9000", "", "allow: ['127.0.0.1']", false),
         ("127.0.0.1:9000", "addresses: ['127.0.0.1']", "", false), ("127.0.0.1:9000", "", "listeners: ['web']", false),
         ("127.0.0.1:9000", "forwardTo: 'b'", "", true),
+        ("127.0.0.1:9000", "", "match: { clients: ['127.0.0.1'] }", false),
         ("127.0.0.1:9000", "forwardTo: 'b', allow: ['127.0.0.1']", "", false),
     ])
     func aListenerThatLooksPrivate(listen: String, listener: String, route: String, isUnsafe: Bool) throws {
@@ -123,7 +129,7 @@ import Testing
             try problems("{ path: '/', \(route) }", "clients: { trustedProxies: ['10.0.0.9'] }").isEmpty != isUnsafe)
     }
 
-    @Test(arguments: [("email_verified: true", true), ("hd: 'example.org'", false)])
+    @Test(arguments: [("email_verified: true", true), ("iss: 'a', aud: 'c'", true), ("hd: 'example.org'", false)])
     func aSignInThatEverybodyPasses(claims: String, isUnsafe: Bool) throws {
         let provider = """
             authProviders: [{ name: 'id', type: 'oidc', issuer: 'https://id.test', clientId: 'c',
@@ -165,6 +171,41 @@ import Testing
         #expect(
             try problems("", "authProviders: [{ name: 'sso', type: 'forward', upstream: 'b', \(path) }]").isEmpty
                 != isUnsafe)
+    }
+
+    @Test(arguments: [
+        ("respond: { status: 403 }", "upstream: 'a'", true),
+        ("respond: { status: 403 } }, { path: '/', upstream: 'b'", "upstream: 'a'", false),
+        ("auth: ['key'], files: '/srv/staff'", "files: '/srv'", true),
+        ("auth: ['key'], upstream: 'a', match: { methods: ['POST'] }", "upstream: 'a'", true),
+        ("auth: ['key'], upstream: '10.0.0.1:80'", "upstream: 'a'", true),
+    ])
+    func otherRulesThatAHostEscapes(rule: String, host: String, isUnsafe: Bool) throws {
+        let found = try problems("{ path: '/staff', \(rule) }, { host: 'a.test', \(host) }")
+        #expect(found.map(\.path) == (isUnsafe ? ["routes[0]"] : []))
+    }
+
+    @Test(arguments: [
+        ("match: { headers: { 'X-Canary': '1' } }", true), ("match: { cookies: { beta: true } }", true),
+        ("match: { query: { beta: true } }, auth: ['key']", false),
+        ("match: { query: { beta: true } }, priority: 1", false),
+        ("match: { clients: ['10.0.0.0/8'] }", false), ("match: { methods: ['OPTIONS'] }", false),
+        ("match: { headers: { 'X-Key': '${secret:key}' } }", false),
+    ])
+    func aCanaryWithoutThePassword(canary: String, isUnsafe: Bool) throws {
+        let found = try problems(
+            "{ path: '/', upstream: 'a', auth: ['basic'] }, { path: '/', upstream: 'b', \(canary) }")
+        #expect(found.isEmpty != isUnsafe)
+    }
+
+    @Test(arguments: [("", true), ("auth: ['key']", false), ("consumers: ['eva']", false), ("auth: []", false)])
+    func aRouteToTheAdminPortThatInheritsItsAuth(route: String, isUnsafe: Bool) throws {
+        let text =
+            "{ cluster: 'c', node: { id: 1, name: 'gw1' }, dataDirectory: '/data', peers: [{ id: 1, name: 'gw1', raft: '127.0.0.1:7091' }] }"
+        let found = try problems(
+            "{ path: '/', upstream: '127.0.0.1:8091', \(route) }", "routeDefaults: { auth: ['key'] }",
+            on: try NodeConfiguration.read(Array(text.utf8), file: "n"))
+        #expect(found.isEmpty != isUnsafe)
     }
 
     @Test func twoEncodingsOfOnePath() throws {

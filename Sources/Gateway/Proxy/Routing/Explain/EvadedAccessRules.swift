@@ -1,5 +1,6 @@
 import HTTP
 import Model
+import Posix
 
 /// A route whose access rules do not apply to requests that they are written for, so that another route serves those.
 package struct EvadedAccessRule: Sendable {
@@ -19,7 +20,7 @@ extension GatewayConfiguration {
     }
 }
 
-/// Finds access rules that a priority or a narrower host hides, and those by regular expression that admit requests which they would refuse
+/// Finds access rules that a priority, a narrower host or a condition hides, and those by regular expression that admit requests which they would refuse
 /// in nginx or HAProxy. There, an expression may match anywhere in the text, and takes precedence over prefixes.
 private struct AccessRuleCheck {
     typealias Evasion = (message: String, hint: String)
@@ -27,6 +28,8 @@ private struct AccessRuleCheck {
     private let gateway: GatewayConfiguration
     private let routes: [Route]
     private let highestPriority: Int
+    /// The open routes that a client can select by a header, a parameter or a cookie of its own choice.
+    private let selectable: [Route]
     private let arena = MemoryArena()
     /// The number of pairs of routes that may still be compared, so that the largest files are validated quickly.
     private var remainingComparisons = 200_000
@@ -36,17 +39,25 @@ private struct AccessRuleCheck {
         return routes.map { compiler.compile(Self.settings(of: $0)) }
     }()
 
+    private lazy var backends: [String: Set<BackendAddress>] = Dictionary(
+        gateway.upstreams.map { upstream in (upstream.name, Set(upstream.backends.map(\.address))) }
+    ) { first, _ in first }
+
     private lazy var router: StandaloneRouteMatcher = StandaloneRouteMatcher(routes, rateLimits: gateway.rateLimits)
 
     init(_ gateway: GatewayConfiguration) {
         self.gateway = gateway
         routes = gateway.routes
         highestPriority = routes.map(\.priority).max() ?? 0
+        selectable = routes.filter { route in
+            route.servesContent && route.isSelectedByClients && Self.settings(of: route).isUnrestricted
+        }
     }
 
     mutating func evasion(of index: Int) -> Evasion? {
         if Self.settings(of: routes[index]).isUnrestricted { return nil }
-        return evasionByPriority(of: index) ?? evasionByHost(of: index) ?? evasionOfExpression(of: index)
+        return evasionByPriority(of: index) ?? evasionByHost(of: index) ?? evasionByCondition(of: index)
+            ?? evasionOfExpression(of: index)
     }
 
     /// A route with other backends, such as a maintenance page, opens nothing that the hidden route protects.
@@ -56,7 +67,7 @@ private struct AccessRuleCheck {
             return nil
         }
         let winner: Route = routes[other]
-        guard winner.servesContent, !rule.servesContent || rule.sharesContent(with: winner), isLaxer(other, than: index)
+        guard winner.servesContent, !rule.servesContent || shareContent(rule, winner), isLaxer(other, than: index)
         else { return nil }
         return (
             "does not apply to \(path): route \(winner.label) has a higher priority and lacks its access rules",
@@ -67,16 +78,21 @@ private struct AccessRuleCheck {
     /// The host counts before the path, so a route for `/admin` on all hosts loses to one for `/` on a single host.
     private mutating func evasionByHost(of index: Int) -> Evasion? {
         let rule: Route = routes[index]
-        guard rule.servesContent, !rule.everyHost, rule.match == .all, rule.paths != ["/"],
-            rule.hosts.contains(where: { $0.exactName == nil }), remainingComparisons > 0
+        guard !rule.everyHost, rule.paths != ["/"], rule.hosts.contains(where: { $0.exactName == nil }),
+            remainingComparisons > 0
         else { return nil }
         remainingComparisons -= routes.count
+        // A refusal belongs to the site that has its hosts, and to all sites if there is none.
+        let site: [Route] = rule.servesContent ? [rule] : routes.filter { $0.hosts == rule.hosts && $0.servesContent }
+        let hostsWithOwnRule: Set<HostPattern> = Set(routes.filter { $0.paths == rule.paths }.flatMap(\.hosts))
         for (other, route) in routes.enumerated()
-        where route.priority == rule.priority && route.hosts != rule.hosts && route.sharesContent(with: rule) {
+        where route.priority == rule.priority && route.hosts != rule.hosts && route.servesContent {
             let narrower: HostPattern? = route.hosts.first { host in
-                !rule.hosts.contains(host) && rule.hosts.contains { $0 == .any || $0.covers(host) }
+                !hostsWithOwnRule.contains(host) && rule.hosts.contains { $0 == .any || $0.covers(host) }
             }
-            guard let narrower, !route.excludes(rule), isLaxer(other, than: index) else { continue }
+            guard let narrower, !route.excludes(rule), isLaxer(other, than: index),
+                site.isEmpty || site.contains(where: { shareContent($0, route) })
+            else { continue }
             for path in rule.paths.map(PathPattern.init) {
                 let listener: String = route.listeners.first ?? rule.listeners.first ?? ""
                 guard
@@ -85,12 +101,41 @@ private struct AccessRuleCheck {
                     PathPattern(route.paths[match.path]).prefixSegments.count < path.prefixSegments.count
                 else { continue }
                 return (
-                    "does not apply to \(narrower): route \(route.label) serves the same content without its access rules",
+                    "does not apply to \(narrower): route \(route.label) serves that path without its access rules",
                     "add everyHost: true to this route, or give \(narrower) a route for \(path) of its own"
                 )
             }
         }
         return nil
+    }
+
+    /// A canary for the same paths does not inherit the access rules of the route that it takes requests from.
+    private mutating func evasionByCondition(of index: Int) -> Evasion? {
+        let rule: Route = routes[index]
+        guard rule.servesContent, rule.match == .all, !selectable.isEmpty, remainingComparisons > 0 else { return nil }
+        remainingComparisons -= selectable.count
+        let canary: Route? = selectable.first { route in
+            route.priority == rule.priority && route.hosts.contains(where: rule.hosts.contains)
+                && route.paths.contains(where: rule.paths.contains) && !route.excludes(rule)
+        }
+        return canary.map { route in
+            (
+                "does not apply to clients that meet the conditions of route \(route.label), which has no access rules",
+                "give that route the same rules, or priority: \(rule.priority + 1) if anybody may skip them"
+            )
+        }
+    }
+
+    private mutating func shareContent(_ one: Route, _ other: Route) -> Bool {
+        if let own = one.files?.root, let others = other.files?.root, FileRootPolicy.overlap(own, others) {
+            return true
+        }
+        let backends: [String: Set<BackendAddress>] = backends
+        return one.upstreams.contains { own in
+            other.upstreams.contains { others in
+                own == others || !backends[own, default: []].isDisjoint(with: backends[others, default: []])
+            }
+        }
     }
 
     private mutating func isLaxer(_ other: Int, than index: Int) -> Bool {
@@ -145,8 +190,11 @@ private struct AccessRuleCheck {
 extension Route {
     fileprivate var servesContent: Bool { !upstreams.isEmpty || files != nil }
 
-    fileprivate func sharesContent(with other: Route) -> Bool {
-        upstreams.contains(where: other.upstreams.contains) || files != nil && files?.root == other.files?.root
+    /// Whether any client can meet the route's conditions by sending something that is no secret.
+    fileprivate var isSelectedByClients: Bool {
+        let tests: [RouteMatchConditions.ValueTest] = (match.headers + match.query + match.cookies).map(\.test)
+        return !tests.isEmpty && match.clients.isEmpty && match.methods.isEmpty && match.path == nil
+            && !tests.contains { test in if case .secret = test { true } else { false } }
     }
 
     /// The expressions that select what the route protects or refuses. On a route with content, those for headers,

@@ -26,11 +26,35 @@ extension NodeConfiguration {
             }
         }
     }
+
+    /// Returns the routes that would give the admin API to every consumer, through an `auth` that is meant for other routes.
+    package func exposedAdminRoutes(in gateway: GatewayConfiguration) -> [UnsafeSetting.Finding] {
+        let ports: ControlPorts = trustingAdminPorts
+        let upstreams: Set<String> = Set(
+            gateway.upstreams.filter { upstream in
+                upstream.backends.contains { backend in ports.areReached(by: backend.address) }
+                    || upstream.names.contains { name in
+                        name.serverName == "localhost"
+                            && ports.areReached(
+                                by: .tcp(SocketAddress(ip: IPAddress(v4: 0x7f00_0001), port: name.port)))
+                    }
+            }.map(\.name))
+        if upstreams.isEmpty { return [] }
+        return gateway.routes.enumerated().compactMap { index, route -> UnsafeSetting.Finding? in
+            guard !route.behavior.auth.isEmpty, route.behavior.accessLists.allSatisfy(\.consumers.isEmpty),
+                route.upstreams.contains(where: upstreams.contains)
+            else { return nil }
+            return UnsafeSetting.Finding(
+                in: "routes", at: index,
+                "route \(route.label) inherits its auth, and so gives every consumer all rights on the admin API",
+                hint: "list the administrators in consumers, or write auth on the route itself", unlessSet: "auth")
+        }
+    }
 }
 
 extension Route {
     fileprivate func admitsAnyAddress(on listener: Listener) -> Bool {
-        (listeners.isEmpty || listeners.contains(listener.name))
+        (listeners.isEmpty || listeners.contains(listener.name)) && match.clients.isEmpty
             && behavior.accessLists.allSatisfy { lists in lists.allow.isEmpty && lists.clientSubjects.isEmpty }
     }
 }

@@ -17,7 +17,7 @@ enum TCPForwardingSchema {
             hint: "remove allow if you mean that; to refuse everybody, remove the listener"),
         default: NetworkList.empty, parts: .refused,
         "With forwardTo: client networks to allow. Other connections are reset. Default: all that deny does not match."
-    ).since(.third).example("[\"10.0.0.0/8\"]")
+    ).withoutWrittenDefault.since(.third).example("[\"10.0.0.0/8\"]")
 
     private static let deny = SchemaField<NetworkList>.optional(
         "deny", .networkList, default: NetworkList.empty, parts: .refused,

@@ -30,7 +30,7 @@ extension Schema where Value == RouteMatchConditions {
                 since: .sixth, { !$0.isEmpty }, message: "an empty list matches every client",
                 hint: "list a network, or remove the route"), default: [], parts: .allowed,
             "Client networks to match. Other clients get the next best route. Default: all clients."
-        ).since(.third).example("[\"10.0.0.0/8\"]"),
+        ).withoutWrittenDefault.since(.third).example("[\"10.0.0.0/8\"]"),
         make: { methods, headers, query, path, cookies, clients in
             RouteMatchConditions(
                 methods: methods, headers: headers, query: query, path: path, cookies: cookies, clients: clients)

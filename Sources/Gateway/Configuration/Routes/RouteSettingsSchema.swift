@@ -100,7 +100,7 @@ extension InheritableRouteSettings {
         .optional(
             "allow", .networkList, default: NetworkList.empty, parts: .allowed,
             "Client networks to allow. Other clients get 403. Default: all clients that deny does not match."
-        ).since(.second).example("[\"10.0.0.0/8\"]")
+        ).withoutWrittenDefault.since(.second).example("[\"10.0.0.0/8\"]")
     }
 
     private static var deny: SchemaField<NetworkList> {
@@ -151,7 +151,7 @@ extension InheritableRouteSettings {
             "Client certificates to allow. Each entry lists what one must have: attributes of its subject, alternative "
                 + "names after URI:, DNS: or email:, and last the attributes of its issuer after issuer:. \"*\" allows "
                 + "every verified one. Other clients get 403. Default: no certificate is needed."
-        ).since(.fourth).example("[\"CN=backup\", \"OU=ops,O=Example\"]")
+        ).withoutWrittenDefault.since(.fourth).example("[\"CN=backup\", \"OU=ops,O=Example\"]")
     }
 
     private static var auth: SchemaField<[AuthMethod]> {
@@ -167,7 +167,7 @@ extension InheritableRouteSettings {
         .optional(
             "consumers", .array(of: .allowedConsumer.distinct(), count: 0...100), default: [], parts: .allowed,
             "Consumers and groups that may use this route. Others get 403. Default: all consumers."
-        ).since(.second).example("[\"mobile\", \"group:partners\"]")
+        ).withoutWrittenDefault.since(.second).example("[\"mobile\", \"group:partners\"]")
     }
 
     private static var pathReadings: SchemaField<[PathInterpretationKind]> {

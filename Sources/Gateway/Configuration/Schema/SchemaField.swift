@@ -57,6 +57,9 @@ struct SchemaField<Value: Sendable>: Sendable {
     /// omitted, references to such names are still reported as undefined.
     var definingNames: SchemaField { modified { $0.definesNames = true } }
 
+    /// Marks a list that restricts clients. Omitting it admits everybody, but writing it empty is an unsafe setting.
+    var withoutWrittenDefault: SchemaField { modified { $0.shape.defaultText = nil } }
+
     /// Omits the nested keys of this field from the configuration reference, which documents them elsewhere.
     var documentedElsewhere: SchemaField { modified { $0.shape.documentsNestedKeys = false } }
 

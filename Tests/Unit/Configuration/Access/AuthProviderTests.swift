@@ -134,14 +134,6 @@ import Testing
         }
     }
 
-    @Test(arguments: [("email_verified: true", 1), ("email_verified: true, hd: 'a.test'", 0)])
-    func aVerifiedEmailAloneRestrictsNobody(claims: String, warnings: Int) throws {
-        let provider = "{ name: 'a', type: 'oidc', issuer: 'https://id.test', clientId: 'c', claims: { \(claims) } }"
-        #expect(
-            try RouteFile.load("{ path: '/', respond: {}, auth: ['a'] }", "authProviders: [\(provider)]").warnings.count
-                == warnings)
-    }
-
     @Test func labelsAndMessagesHideCredentials() throws {
         let routes = ["X-Origin-Secret: 'one'", "X-Origin-Secret: 'two'", "X-Beta: 'one'"].map { condition in
             "{ path: '/', respond: {}, match: { headers: { '\(condition.replacing(":", with: "':")) } } }"

@@ -57,7 +57,7 @@ import Testing
 
     @Test(arguments: [
         ("upstream: 'b', listeners: ['https']", false), ("upstream: 'a', listeners: ['https']", true),
-        ("upstream: 'a', clientSubjects: ['*']", false), ("path: '/old', redirect: 'https://b.test/'", true),
+        ("upstream: 'a', clientSubjects: ['*']", false), ("path: '/old', redirect: { to: 'https://b.test/' }", true),
     ])
     func aDefaultSiteBesideAProtectedOne(site: String, isUnsafe: Bool) throws {
         let routes = "{ host: 'a.test', \(site) }, { path: '/', upstream: 'a' }"
@@ -88,7 +88,7 @@ import Testing
     func aListenerThatLooksPrivate(listen: String, listener: String, route: String, isUnsafe: Bool) throws {
         let text = """
             { cluster: 'c', node: { id: 1, name: 'gw1' }, dataDirectory: '/data', listen: { office: '\(listen)' },
-              virtualAddress: { provider: 'netlink', interface: 'eth0' }, peers: [{ id: 1, name: 'gw1', raft: '192.0.2.11:7091' }] }
+              virtualAddress: { provider: 'netlink', interface: 'eth0' }, peers: [{ id: 1, name: 'gw1', raft: '192.0.2.11:7091', admin: '127.0.0.1:8091' }] }
             """
         let found = try problems(
             "{ path: '/', upstream: 'a', \(route) }",
@@ -201,7 +201,7 @@ import Testing
     @Test(arguments: [("", true), ("auth: ['key']", false), ("consumers: ['eva']", false), ("auth: []", false)])
     func aRouteToTheAdminPortThatInheritsItsAuth(route: String, isUnsafe: Bool) throws {
         let text =
-            "{ cluster: 'c', node: { id: 1, name: 'gw1' }, dataDirectory: '/data', peers: [{ id: 1, name: 'gw1', raft: '127.0.0.1:7091' }] }"
+            "{ cluster: 'c', node: { id: 1, name: 'gw1' }, dataDirectory: '/data', peers: [{ id: 1, name: 'gw1', raft: '127.0.0.1:7091', admin: '127.0.0.1:8091' }] }"
         let found = try problems(
             "{ path: '/', upstream: '127.0.0.1:8091', \(route) }", "routeDefaults: { auth: ['key'] }",
             on: try NodeConfiguration.read(Array(text.utf8), file: "n"))

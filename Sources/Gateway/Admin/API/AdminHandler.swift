@@ -123,10 +123,14 @@ package struct AdminHandler: Sendable {
                 respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
             }
         case .trust(let operation): serve(operation, author: author, respond)
-        case .changeMember(let memberRequest, let isForced):
+        case .changeMember(let memberRequest, let isForced, let fallback):
             let change = MemberChangeCommand(memberRequest, author: author, at: .now())
-            services.changeMember(change, isForced: isForced, options) {
-                respond(Self.response(accepting: $0))
+            services.changeMember(change, isForced: isForced, options) { result in
+                guard let fallback, case .failure(.refused(.unsupportedByMembers)) = result else {
+                    return respond(Self.response(accepting: result))
+                }
+                let change = MemberChangeCommand(fallback, author: author, at: .now())
+                services.changeMember(change, isForced: isForced, options) { respond(Self.response(accepting: $0)) }
             }
         case .transferLeadership(let target):
             services.transferLeadership(LeadershipTransferRequest(to: target, author: author, at: .now())) {

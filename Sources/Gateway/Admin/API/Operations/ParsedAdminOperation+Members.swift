@@ -23,10 +23,9 @@ extension ParsedAdminOperation {
         return .add(record, votes: document.votes)
     }
 
-    static func drainRequest(_ request: AdminRequest, of node: NodeID) throws(Rejection) -> MemberChangeCommand.Request
-    {
-        let isAsked: Bool = try isTrue("wait", in: request)
-        return isAsked || request.query["wait"] == nil ? .drainWithoutTimeout(node) : .drain(node)
+    static func drain(_ request: AdminRequest, of node: NodeID) throws(Rejection) -> ParsedAdminOperation {
+        if request.query["wait"] == nil { return .changeMember(.drainWithoutTimeout(node), fallback: .drain(node)) }
+        return .changeMember(try isTrue("wait", in: request) ? .drainWithoutTimeout(node) : .drain(node))
     }
 
     static func isTrue(_ parameter: String, in request: AdminRequest) throws(Rejection) -> Bool {

@@ -39,7 +39,8 @@ package enum ParsedAdminOperation: Sendable {
     case liveDocument
     case stream(EventStreamSubscription)
     case members(AdminServices.Consistency)
-    case changeMember(MemberChangeCommand.Request, isForced: Bool = false)
+    /// `fallback` replaces a request that needs a feature level which the cluster cannot reach now.
+    case changeMember(MemberChangeCommand.Request, isForced: Bool = false, fallback: MemberChangeCommand.Request? = nil)
     case trust(TrustOperation)
     case leader(AdminServices.Consistency)
     case transferLeadership(to: NodeID?)
@@ -120,7 +121,7 @@ package enum ParsedAdminOperation: Sendable {
         case .removeMember: .changeMember(.remove(try path.node()), isForced: try isTrue("force", in: request))
         case .promoteMember: .changeMember(.promote(try path.node()))
         case .demoteMember: .changeMember(.demote(try path.node()), isForced: try isTrue("force", in: request))
-        case .drainMember: .changeMember(try drainRequest(request, of: try path.node()))
+        case .drainMember: try drain(request, of: try path.node())
         case .undrainMember: .changeMember(.undrain(try path.node()))
         case .listJoinTokens: .trust(.listTokens(try consistency(request)))
         case .createJoinToken: .trust(try joinTokenCreation(request))

@@ -117,7 +117,7 @@ extension Schema where Value == GatewayConfiguration {
 
     /// The schema with the rules about routes and upstreams, which hold for the main file and for parts.
     var withRoutingRules: Schema {
-        checkingReplacedHeaders.withScriptRules.withholdingPrivateKeys.refusingClientCertificateBypasses.rule(
+        checkingReplacedHeaders.withScriptRules.withholdingPrivateKeys.rule(
             at: "routes", { $0.isEveryRouteBackoffWithinMaximum },
             message: "a route's backoff is longer than maximumBackoff (one of them comes from its upstream)",
             hint: "lower backoff, or raise maximumBackoff"

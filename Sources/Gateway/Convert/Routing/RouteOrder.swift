@@ -34,7 +34,8 @@ struct RouteOrder {
         let (own, other): (Action, Action) = (first.route.action, second.route.action)
         guard other.restrictsAccess, !own.refuses else { return false }
         let isCanary: Bool =
-            first.path.depth == second.path.depth && !first.route.match.fields.isEmpty && !own.restrictsAccess
+            first.path.depth == second.path.depth && !first.route.match.fields.isEmpty
+            && (own.access != other.access || own.settings["consumers"] != other.settings["consumers"])
             && !other.refuses
         return second.path.regex != nil || second.path.depth > first.path.depth || isCanary
     }

@@ -9,7 +9,8 @@ extension LoadedConfiguration where Value == GatewayConfiguration {
     /// - Parameter node: The node that would serve the file, if it is known.
     package func unsafeSettings(in text: String, file: String, on node: NodeConfiguration?) -> [UnsafeSetting] {
         let evaded: [UnsafeSetting.Finding] = value.evadedAccessRules.map { rule in
-            UnsafeSetting.Finding(in: "routes", at: rule.route, rule.message, hint: rule.hint)
+            UnsafeSetting.Finding(
+                in: "routes", at: rule.route, rule.message, hint: rule.hint, unlessSet: rule.confirmingKey)
         }
         let exposed: [UnsafeSetting.Finding] =
             node.map { node in node.exposedListeners(in: value) + node.exposedAdminRoutes(in: value) } ?? []

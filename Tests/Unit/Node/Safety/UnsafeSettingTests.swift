@@ -57,7 +57,8 @@ import Testing
 
     @Test(arguments: [
         ("upstream: 'b', listeners: ['https']", false), ("upstream: 'a', listeners: ['https']", true),
-        ("upstream: 'a', clientSubjects: ['*']", false), ("path: '/old', redirect: { to: 'https://b.test/' }", true),
+        ("upstream: '10.0.0.1:80', listeners: ['https']", true), ("upstream: 'a', clientSubjects: ['*']", false),
+        ("path: '/old', redirect: { to: 'https://b.test/' }", true),
     ])
     func aDefaultSiteBesideAProtectedOne(site: String, isUnsafe: Bool) throws {
         let routes = "{ host: 'a.test', \(site) }, { path: '/', upstream: 'a' }"
@@ -176,6 +177,11 @@ import Testing
     @Test(arguments: [
         ("respond: { status: 403 }", "upstream: 'a'", true),
         ("respond: { status: 403 } }, { path: '/', upstream: 'b'", "upstream: 'a'", false),
+        (
+            "auth: ['key'], upstream: 'a'",
+            "upstream: 'a' }, { host: 'a.test', path: '/staff', pathType: 'exact', upstream: 'a'", true
+        ),
+        ("auth: ['key'], redirect: { to: '/team' }", "upstream: 'a'", false),
         ("auth: ['key'], files: '/srv/staff'", "files: '/srv'", true),
         ("auth: ['key'], upstream: 'a', match: { methods: ['POST'] }", "upstream: 'a'", true),
         ("auth: ['key'], upstream: '10.0.0.1:80'", "upstream: 'a'", true),
@@ -190,11 +196,15 @@ import Testing
         ("match: { query: { beta: true } }, auth: ['key']", false),
         ("match: { query: { beta: true } }, priority: 1", false),
         ("match: { clients: ['10.0.0.0/8'] }", false), ("match: { methods: ['OPTIONS'] }", false),
+        ("match: { query: { beta: true }, methods: ['GET'] }", true),
+        ("match: { query: { beta: true } }, auth: []", false),
+        ("match: { query: { beta: true } }, auth: ['basic']", true),
         ("match: { headers: { 'X-Key': '${secret:key}' } }", false),
     ])
     func aCanaryWithoutThePassword(canary: String, isUnsafe: Bool) throws {
         let found = try problems(
-            "{ path: '/', upstream: 'a', auth: ['basic'] }, { path: '/', upstream: 'b', \(canary) }")
+            "{ path: '/', upstream: 'a', auth: ['basic'], consumers: ['eva'] }, { path: '/', upstream: 'b', \(canary) }"
+        )
         #expect(found.isEmpty != isUnsafe)
     }
 

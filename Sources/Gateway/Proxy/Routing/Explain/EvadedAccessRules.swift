@@ -7,16 +7,19 @@ package struct EvadedAccessRule: Sendable {
     package let route: Int
     package let message: String
     package let hint: String
+    /// A key with which the route itself says that it means this.
+    package var confirmingKey: String?
 }
 
 extension GatewayConfiguration {
     package var evadedAccessRules: [EvadedAccessRule] {
         var check: AccessRuleCheck = AccessRuleCheck(self)
-        return routes.indices.compactMap { index in
+        let evaded: [EvadedAccessRule] = routes.indices.compactMap { index in
             check.evasion(of: index).map { message, hint in
                 EvadedAccessRule(route: index, message: "route \(routes[index].label) \(message)", hint: hint)
             }
         }
+        return clientCertificateBypasses + evaded + routes.indices.compactMap { index in check.laxCanary(index) }
     }
 }
 
@@ -28,8 +31,6 @@ private struct AccessRuleCheck {
     private let gateway: GatewayConfiguration
     private let routes: [Route]
     private let highestPriority: Int
-    /// The open routes that a client can select by a header, a parameter or a cookie of its own choice.
-    private let selectable: [Route]
     private let arena = MemoryArena()
     /// The number of pairs of routes that may still be compared, so that the largest files are validated quickly.
     private var remainingComparisons = 200_000
@@ -39,24 +40,18 @@ private struct AccessRuleCheck {
         return routes.map { compiler.compile(Self.settings(of: $0)) }
     }()
 
-    private lazy var backends: [String: Set<BackendAddress>] = Dictionary(
-        gateway.upstreams.map { upstream in (upstream.name, Set(upstream.backends.map(\.address))) }
-    ) { first, _ in first }
-
+    private lazy var contents: RouteContents = RouteContents(gateway)
     private lazy var router: StandaloneRouteMatcher = StandaloneRouteMatcher(routes, rateLimits: gateway.rateLimits)
 
     init(_ gateway: GatewayConfiguration) {
         self.gateway = gateway
         routes = gateway.routes
         highestPriority = routes.map(\.priority).max() ?? 0
-        selectable = routes.filter { route in
-            route.servesContent && route.isSelectedByClients && Self.settings(of: route).isUnrestricted
-        }
     }
 
     mutating func evasion(of index: Int) -> Evasion? {
         if Self.settings(of: routes[index]).isUnrestricted { return nil }
-        return evasionByPriority(of: index) ?? evasionByHost(of: index) ?? evasionByCondition(of: index)
+        return evasionByPriority(of: index) ?? evasionByHost(of: index)
             ?? evasionOfExpression(of: index)
     }
 
@@ -67,7 +62,8 @@ private struct AccessRuleCheck {
             return nil
         }
         let winner: Route = routes[other]
-        guard winner.servesContent, !rule.servesContent || shareContent(rule, winner), isLaxer(other, than: index)
+        guard winner.servesContent, !rule.servesContent || contents.areShared(by: rule, and: winner),
+            isLaxer(other, than: index)
         else { return nil }
         return (
             "does not apply to \(path): route \(winner.label) has a higher priority and lacks its access rules",
@@ -78,64 +74,63 @@ private struct AccessRuleCheck {
     /// The host counts before the path, so a route for `/admin` on all hosts loses to one for `/` on a single host.
     private mutating func evasionByHost(of index: Int) -> Evasion? {
         let rule: Route = routes[index]
+        if case .redirect = rule.action { return nil }
         guard !rule.everyHost, rule.paths != ["/"], rule.hosts.contains(where: { $0.exactName == nil }),
             remainingComparisons > 0
         else { return nil }
         remainingComparisons -= routes.count
         // A refusal belongs to the site that has its hosts, and to all sites if there is none.
         let site: [Route] = rule.servesContent ? [rule] : routes.filter { $0.hosts == rule.hosts && $0.servesContent }
-        let hostsWithOwnRule: Set<HostPattern> = Set(routes.filter { $0.paths == rule.paths }.flatMap(\.hosts))
+        let hostsWithOwnRule: Set<HostPattern> = Set(
+            routes.filter { $0.paths == rule.paths && $0.pathType == rule.pathType && $0.match == rule.match }.flatMap(
+                \.hosts))
         for (other, route) in routes.enumerated()
         where route.priority == rule.priority && route.hosts != rule.hosts && route.servesContent {
             let narrower: HostPattern? = route.hosts.first { host in
                 !hostsWithOwnRule.contains(host) && rule.hosts.contains { $0 == .any || $0.covers(host) }
             }
             guard let narrower, !route.excludes(rule), isLaxer(other, than: index),
-                site.isEmpty || site.contains(where: { shareContent($0, route) })
+                site.isEmpty || site.contains(where: { contents.areShared(by: $0, and: route) })
             else { continue }
             for path in rule.paths.map(PathPattern.init) {
+                let below: String = rule.pathType == .prefix ? "/page" : ""
                 let listener: String = route.listeners.first ?? rule.listeners.first ?? ""
                 guard
-                    let request = try? SyntheticRequest(method: "GET", url: "http://\(narrower.sample)\(path.sample)"),
+                    let request = try? SyntheticRequest(
+                        method: "GET", url: "http://\(narrower.sample)\(path.sample)\(below)"),
                     let match = router.find(request, listener: listener), match.route == other,
                     PathPattern(route.paths[match.path]).prefixSegments.count < path.prefixSegments.count
                 else { continue }
                 return (
                     "does not apply to \(narrower): route \(route.label) serves that path without its access rules",
-                    "add everyHost: true to this route, or give \(narrower) a route for \(path) of its own"
+                    "give \(narrower) a route for \(path) of its own"
+                        + (rule.hosts == [.any] ? ", or add everyHost: true to this one" : "")
                 )
             }
         }
         return nil
     }
 
-    /// A canary for the same paths does not inherit the access rules of the route that it takes requests from.
-    private mutating func evasionByCondition(of index: Int) -> Evasion? {
-        let rule: Route = routes[index]
-        guard rule.servesContent, rule.match == .all, !selectable.isEmpty, remainingComparisons > 0 else { return nil }
-        remainingComparisons -= selectable.count
-        let canary: Route? = selectable.first { route in
-            route.priority == rule.priority && route.hosts.contains(where: rule.hosts.contains)
-                && route.paths.contains(where: rule.paths.contains) && !route.excludes(rule)
+    /// A route for the same paths does not inherit the access rules of the one that it takes requests from.
+    mutating func laxCanary(_ index: Int) -> EvadedAccessRule? {
+        let canary: Route = routes[index]
+        guard canary.servesContent, canary.isSelectedByClients, remainingComparisons > 0 else { return nil }
+        remainingComparisons -= routes.count
+        for (other, rule) in routes.enumerated()
+        where rule.priority == canary.priority && rule.paths.contains(where: canary.paths.contains) {
+            guard rule.servesContent, rule.match == .all, rule.hosts.contains(where: canary.hosts.contains),
+                !canary.excludes(rule), isLaxer(index, than: other), !isLaxer(other, than: index)
+            else { continue }
+            let isOpen: Bool = canary.behavior.auth.isEmpty
+            return EvadedAccessRule(
+                route: index,
+                message:
+                    "route \(canary.label) lets any client skip access rules of route \(rule.label), by meeting its conditions",
+                hint: "give it the same rules"
+                    + (isOpen ? ", or auth: [] if it is meant to be open" : ", or a priority"),
+                confirmingKey: isOpen ? "auth" : nil)
         }
-        return canary.map { route in
-            (
-                "does not apply to clients that meet the conditions of route \(route.label), which has no access rules",
-                "give that route the same rules, or priority: \(rule.priority + 1) if anybody may skip them"
-            )
-        }
-    }
-
-    private mutating func shareContent(_ one: Route, _ other: Route) -> Bool {
-        if let own = one.files?.root, let others = other.files?.root, FileRootPolicy.overlap(own, others) {
-            return true
-        }
-        let backends: [String: Set<BackendAddress>] = backends
-        return one.upstreams.contains { own in
-            other.upstreams.contains { others in
-                own == others || !backends[own, default: []].isDisjoint(with: backends[others, default: []])
-            }
-        }
+        return nil
     }
 
     private mutating func isLaxer(_ other: Int, than index: Int) -> Bool {
@@ -193,7 +188,7 @@ extension Route {
     /// Whether any client can meet the route's conditions by sending something that is no secret.
     fileprivate var isSelectedByClients: Bool {
         let tests: [RouteMatchConditions.ValueTest] = (match.headers + match.query + match.cookies).map(\.test)
-        return !tests.isEmpty && match.clients.isEmpty && match.methods.isEmpty && match.path == nil
+        return !tests.isEmpty && match.clients.isEmpty && match.methods != ["OPTIONS"] && match.path == nil
             && !tests.contains { test in if case .secret = test { true } else { false } }
     }
 

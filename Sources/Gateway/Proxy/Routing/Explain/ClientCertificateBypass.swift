@@ -3,31 +3,23 @@ import Model
 import Posix
 import TLS
 
-extension Schema where Value == GatewayConfiguration {
+extension GatewayConfiguration {
     /// A route is served on all listeners by default, including those that lack another one's client certificates.
-    var refusingClientCertificateBypasses: Schema {
-        Schema(shape, write: write) { node, reader in
-            guard let gateway = read(node, &reader) else { return nil }
-            let bypasses: [ClientCertificateBypass] = ClientCertificateBypass.all(in: gateway)
-            if bypasses.isEmpty { return gateway }
-            // A file cannot see the routes that other files have for a host.
-            let foreign: [HostPattern] =
-                reader.part == nil ? gateway.partGrants.flatMap(\.hosts) : bypasses.flatMap(\.hosts)
-            let sites: [HostPattern: [Route]] = Dictionary(
-                grouping: gateway.routes.flatMap { route in route.hosts.map { host in (host, route) } }, by: \.0
-            ).mapValues { pairs in pairs.map(\.1) }
-            for (index, (route, source)) in zip(gateway.routes, node["routes"]?.listElements ?? []).enumerated() {
-                let hints = bypasses.lazy.compactMap { bypass in
-                    bypass.hint(ifExposing: route, sites: sites, foreign: foreign).map { hint in (bypass, hint) }
-                }
-                guard let (bypass, hint) = hints.first else { continue }
-                reader.inside(key: "routes") { reader in
-                    reader.inside(index: index) { reader in
-                        reader.report(since: .sixth, at: source.offset, bypass.message(about: route), hint)
-                    }
-                }
+    var clientCertificateBypasses: [EvadedAccessRule] {
+        let bypasses: [ClientCertificateBypass] = ClientCertificateBypass.all(in: self)
+        if bypasses.isEmpty { return [] }
+        // A file cannot see the routes that other files have for a host.
+        let isPart: Bool = routes.contains { route in route.part != nil }
+        let foreign: [HostPattern] = isPart ? bypasses.flatMap(\.hosts) : partGrants.flatMap(\.hosts)
+        let sites: [HostPattern: [Route]] = Dictionary(
+            grouping: routes.flatMap { route in route.hosts.map { host in (host, route) } }, by: \.0
+        ).mapValues { pairs in pairs.map(\.1) }
+        return routes.enumerated().compactMap { index, route -> EvadedAccessRule? in
+            for bypass in bypasses {
+                guard let hint = bypass.hint(ifExposing: route, sites: sites, foreign: foreign) else { continue }
+                return EvadedAccessRule(route: index, message: bypass.message(about: route), hint: hint)
             }
-            return gateway
+            return nil
         }
     }
 }
@@ -39,6 +31,7 @@ private struct ClientCertificateBypass {
     let open: Listener
     /// Here `.any` stands for all hosts.
     let hosts: [HostPattern]
+    let contents: RouteContents
 
     static func all(in gateway: GatewayConfiguration) -> [ClientCertificateBypass] {
         let serving: [Listener] = gateway.httpListeners.filter { listener in listener.redirectTo == nil }
@@ -47,7 +40,10 @@ private struct ClientCertificateBypass {
                 let hosts: [HostPattern] = secure.certifiedClientHosts.filter { host in
                     open.name == secure.name ? host != .any : !open.certifiedClientHosts.contains { $0.includes(host) }
                 }
-                return hosts.isEmpty ? nil : ClientCertificateBypass(secure: secure, open: open, hosts: hosts)
+                return hosts.isEmpty
+                    ? nil
+                    : ClientCertificateBypass(
+                        secure: secure, open: open, hosts: hosts, contents: RouteContents(gateway))
             }
         }
     }
@@ -79,9 +75,7 @@ private struct ClientCertificateBypass {
             own.isServed(on: open) && own.paths.contains("/") && own.pathType == .prefix && own.match == .all
         }
         return !isByName && !isCovered
-            && site.contains { own in
-                own.upstreams.contains(where: route.upstreams.contains) || own.files != nil && route.files != nil
-            }
+            && site.contains { own in contents.areShared(by: own, and: route) }
     }
 
     private var isByName: Bool { open.name == secure.name }

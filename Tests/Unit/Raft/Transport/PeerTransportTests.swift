@@ -115,12 +115,13 @@ struct PeerTransportTests {
             getsockopt(descriptor, level, name, &value, &length)
             return value
         }
-        for address in [Socket.peerAddress(of:), Socket.localAddress(of:)] {
+        // On loopback, the end that connects has the mark of `ConnectionAuthority.relayed` unless it has priority.
+        for (address, plainMark) in [(Socket.peerAddress(of:), Int32(35)), (Socket.localAddress(of:), 0)] {
             let sockets = (Int32(0)..<1 << 16).filter { address($0) == two.address && !Socket.isListening($0) }
             let marks = sockets.map {
                 [option($0, SOL_SOCKET, SO_PRIORITY), option($0, Int32(IPPROTO_IP), IP_TOS) >> 2]
             }
-            #expect(Set(marks) == [[0, 0], [6, 48]])
+            #expect(Set(marks) == [[0, plainMark], [6, 48]])
         }
     }
 

@@ -33,7 +33,9 @@ extension ClusterTests {
                   clientCertificates: { authority: "\(folder)/shop.crt", mode: "\(mode)" } } },
                 """
             }
+            let names = #"["web", "customers-of-the-shop-optional", "customers-of-the-shop-required"]"#
             let text = cluster.gatewayFile().replacing("listeners: [", with: "listeners: [\(listeners.joined())")
+                .replacing("{ path:", with: "{ listeners: \(names), path:")
             try text.write(toFile: "\(folder)/trust.json5", atomically: false, encoding: .utf8)
             let (status, output) = try cluster.runWithRetries(["config", "apply", "\(folder)/trust.json5"])
             try #require(status == 0, "\(output)")

@@ -92,6 +92,7 @@ extension ClusterTests {
             try FileManager.default.removeItem(atPath: "\(cluster.directory)/data")
             try cluster.writeNodeFile(1, peers: [1], virtualAddress: "{ provider: \"netlink\", interface: \"near\" }")
             try cluster.gatewayFile().replacing("\(cluster.virtualAddress.ip)", with: "10.77.0.100")
+                .replacing("name: \"web\",", with: "name: \"web\", addresses: [\"10.77.0.100\"],")
                 .write(toFile: "\(cluster.directory)/gateway.json5", atomically: false, encoding: .utf8)
             let untrusted = try ChildProcess(
                 "/usr/bin/unshare", ["--net", "/usr/bin/python3", "-c", Self.squatterScript])

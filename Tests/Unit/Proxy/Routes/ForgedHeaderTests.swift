@@ -65,8 +65,12 @@ import Testing
         let upstreams = [("main", backend), ("sso", authServer)].map {
             "{ name: '\($0)', backends: ['\($1.address)'], timeouts: { connect: '20s' } }"
         }
-        return try RouteFile.load(
-            routes, "upstreams: [\(upstreams.joined(separator: ","))], \(Self.providers), \(rest)")
+        let text = """
+            { listeners: [{ name: "http", port: 80 }, { name: "internal", port: 9000 }], routes: [\(routes)],
+              upstreams: [\(upstreams.joined(separator: ","))], \(Self.providers), \(rest) }
+            """
+        // A condition on a proxy's list of addresses is unsafe, but a file that has one is still served.
+        return try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .change)
     }
 
     private func get(_ path: String, _ fields: Fields, from peer: Peer = .client, _ gateway: TestGateway) throws -> (
@@ -152,7 +156,8 @@ import Testing
             if Self.clientFields.contains(kind) || peer == .http2Client && invalidInHTTP2.contains(kind) { continue }
             let found = try readers(of: name, from: peer)
             if peer == .trustedProxy,
-                proxyFields.contains(kind) && !ProxyAssertedField.needsKeep(name) || name == requestID
+                proxyFields.contains(kind) && (kind != .proxyAsserted || !ProxyAssertedField.needsKeep(name))
+                    || name == requestID
             {
                 #expect(
                     found.isSuperset(of: [

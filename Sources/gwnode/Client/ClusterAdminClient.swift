@@ -215,12 +215,15 @@ package struct ClusterAdminClient: Sendable {
 
     /// Returns a line that says how many requests `node` has cut since this status of it, or nothing if it has cut none. Call it
     /// after a planned move away from that node.
-    package func cutRequestsNotice(of node: StatusDocument.Node) -> String {
+    ///
+    /// - Parameter expectsCuts: Whether the node was told to end open connections. It counts them only after they are gone.
+    package func cutRequestsNotice(of node: StatusDocument.Node, expectsCuts: Bool = false) -> String {
         var latest: StatusDocument.Node?
         // The new leader can be known before the report in which the former one counts the move.
         _ = try? wait(Self.reportTimeout) { status in
             latest = status.nodes.first { $0.id == node.id }
-            return latest?.role != .leader
+            let hasCounted: Bool = latest?.movedConnections?.lost != node.movedConnections?.lost
+            return latest?.role != .leader && (hasCounted || !expectsCuts)
         }
         guard let before = node.movedConnections?.lost, let after = latest?.movedConnections?.lost, after > before
         else { return "" }

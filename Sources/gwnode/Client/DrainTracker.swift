@@ -48,6 +48,9 @@ package struct DrainTracker {
         if node.forwarding != nil { mayResumeUntil = now + GatewayConfiguration.maxPauseTolerance }
     }
 
+    /// Whether the node has had connections, and may have had to cut them.
+    var expectsCuts: Bool { !isWaiting && lastProgress != nil }
+
     /// Call when the node has been told to end its remaining connections.
     package mutating func endWaiting(at now: Instant) {
         isWaiting = false

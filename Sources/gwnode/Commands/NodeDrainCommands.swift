@@ -60,7 +60,7 @@ struct NodeDrainCommand: Command {
         let last = try follow(member, named: name, &tracker, client, undo: undo) { () throws(CommandError) in
             try approval.sendApproved(.put("\(path)?wait=false", []), client)
         }
-        report(on: member, named: name, from: before, to: last, client)
+        report(on: member, named: name, from: before, to: last, expectsCuts: tracker.expectsCuts, client)
         guard approval.refusesHarm else { return }
         // Another node may have failed or been drained meanwhile.
         let isSafe = try client.wait(Self.reportTimeout) { status in
@@ -75,7 +75,7 @@ struct NodeDrainCommand: Command {
 
     private func report(
         on member: StatusDocument.Node, named name: String, from before: StatusDocument, to last: StatusDocument,
-        _ client: ClusterAdminClient
+        expectsCuts: Bool, _ client: ClusterAdminClient
     ) {
         if last.anycast == true {
             let isHolder = last.virtualAddresses.contains { $0.allHolders.contains(member.id) }
@@ -91,7 +91,8 @@ struct NodeDrainCommand: Command {
         let leaderName = leader.map { printable($0.name) } ?? "another node"
         Terminal.write("\(name) is drained; \(leaderName) leads, term \(last.term)\n")
         Terminal.write(
-            client.cutRequestsNotice(of: member) + ForwardingFormatter.cutConnections(from: before, to: last))
+            client.cutRequestsNotice(of: member, expectsCuts: expectsCuts)
+                + ForwardingFormatter.cutConnections(from: before, to: last))
         if let drained = last.nodes.first(where: { $0.id == member.id }) { warnIfUnsafe(drained, last) }
     }
 

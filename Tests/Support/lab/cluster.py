@@ -232,7 +232,9 @@ class Cluster:
 
     def wait_out_switch_to_tls(self) -> None:
         """A new cluster on a network reopens all its connections once its nodes have met."""
-        wait_for("TLS between the nodes", lambda: not any(self.folder.glob("data*/tls/new-cluster")))
+        # A glob would follow every link in the folder, and some tests link to a mount that hangs.
+        markers = [entry / "tls/new-cluster" for entry in self.folder.iterdir() if entry.name.startswith("data")]
+        wait_for("TLS between the nodes", lambda: not any(marker.exists() for marker in markers))
 
     def wait_out_missing_voters_lease(self) -> None:
         """The lease is long while a voter is missing, and for a moment after its return."""

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// Whose rights a connection to this machine carries.
+/// The rights that a connection to this machine carries.
 ///
 /// A server that trusts the user of the connecting process would otherwise trust every client of a gateway that runs as
 /// that user. The difference is kept in the socket, so it holds for any process and outlasts an upgrade.

@@ -2,7 +2,7 @@ import Glibc
 import Posix
 import VirtualIP
 
-/// What the connection alone says about a client of the admin API.
+/// The kind of client of the admin API, as far as its connection tells.
 package enum AdminClientKind: Sendable {
     /// Root, the node's own user, or a user whom the permissions of the Unix socket admit.
     case owner

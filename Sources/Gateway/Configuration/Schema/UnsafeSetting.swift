@@ -3,7 +3,7 @@ import Posix
 
 /// A setting that gives wrong access, loses data or leaks. No change may add one, but a stored file keeps serving.
 package struct UnsafeSetting: Sendable {
-    /// What a check of a whole configuration has found in an element of a top-level list.
+    /// An unsafe element of a top-level list, found by a check of the whole configuration.
     package struct Finding: Sendable {
         let list: String
         let index: Int

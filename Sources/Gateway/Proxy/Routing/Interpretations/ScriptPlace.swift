@@ -9,7 +9,7 @@ struct ScriptPlace {
     private let name: UnsafeRawBufferPointer
     /// The number of segments that `SCRIPT_NAME` takes from the request's path.
     private let prefixSegments: Int
-    /// What follows those segments before the name. It starts and ends with a slash.
+    /// The part of the path between those segments and the name. It starts and ends with a slash.
     private let directory: UnsafeRawBufferPointer
     /// The route's own path, which may have the name, because it leaves a client no room for padding.
     private let routePath: UnsafeRawBufferPointer

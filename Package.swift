@@ -222,7 +222,7 @@ let package = Package(
             dependencies: [
                 "CLinux", "Model", "Harness", "Namespaces", "Nodes", "Ports", "Posix", "VirtualIP", "Waiting",
             ],
-            path: "Tests/System/Network",
+            path: "Tests/System/Failover/Network",
             swiftSettings: smallTest),
     ]
 )

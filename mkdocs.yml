@@ -17,7 +17,7 @@ plugins:
       # By default, punctuation stays in a word, so "RBAC" would not find "(RBAC)", nor "bodyBytes" "limits.bodyBytes".
       # Versions and "HTTP/3" stay whole.
       separator: '[\s\-,:;=()\[\]{}"]+|[./](?!\d)'
-hooks: [Tests/System/Docs/navigation.py, Tests/System/Docs/search_index.py]
+hooks: [Tests/System/Operation/Docs/navigation.py, Tests/System/Operation/Docs/search_index.py]
 
 markdown_extensions:
   - pymdownx.highlight: { pygments_lang_class: true }

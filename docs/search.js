@@ -1,6 +1,6 @@
 // The theme's search splits X-Forwarded-For into three words, and takes the dash of a flag to mean "without". It has no
 // setting for either, so this script rewrites each query on its way to the search worker.
-// Tests/System/Docs/search_index.py adds the whole names to the index.
+// Tests/System/Operation/Docs/search_index.py adds the whole names to the index.
 "use strict";
 
 {

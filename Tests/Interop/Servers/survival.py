@@ -1,4 +1,4 @@
-"""A PostgreSQL transaction and an MQTT subscription outlive each kind of failover, in the lab of Tests/System/Moves.
+"""A PostgreSQL transaction and an MQTT subscription outlive each kind of failover, in the lab of the suite `moves`.
 
 Tests/run survival
 """

@@ -70,13 +70,13 @@ clusters = partial(Suite, command=f"{SWIFT} --no-parallel")
 # These suites measure times or use every core, so each runs alone.
 nightly = partial(system, cores=math.inf, timeout_minutes=120)
 # Each run has its own cluster and mostly waits, so several share the machine.
-mixed = partial(system, command=python("System/Moves/mixed.py"), requires=MIX, uses_ports=False, cores=0.5)
-lifecycle = partial(mixed, command=python("System/Lifecycle/main.py"))
+mixed = partial(system, command=python("System/Failover/Moves/mixed.py"), requires=MIX, uses_ports=False, cores=0.5)
+lifecycle = partial(mixed, command=python("System/Failover/Lifecycle/main.py"))
 mutants_apply = partial(
     Suite, command="""copy=$(mktemp -d); trap 'rm -rf "$copy"' EXIT; "$PROGRAM" "$PWD" "$copy" """, uses_ports=False
 )
 
-RUNNER = Suite("runner", 'python3 Tests/System/Runner/main.py "$@"', uses_ports=False)
+RUNNER = Suite("runner", 'python3 Tests/System/Harness/Runner/main.py "$@"', uses_ports=False)
 
 # `make test` runs these if there is no current release build. Only they check for access to stale slots.
 QUICK = [
@@ -135,19 +135,19 @@ SYSTEM = [
         arguments=["--filter ^NetworkTests --skip LoneHolderFaultTests"],
         cores=0.2,
     ),
-    namespaced("upgrade", python("System/Upgrade/main.py"), arguments=["--lab"], cores=0.5),
+    namespaced("upgrade", python("System/Node/Upgrade/main.py"), arguments=["--lab"], cores=0.5),
     system("acme", python("Interop/ACME/main.py"), requires=PEBBLE, cores=0.2),
     system("https", unshared("", python("Interop/ACME/one_step.py")), requires=PEBBLE, uses_ports=False, cores=0.2),
     CLIENTS,
     system(
         "packaging",
-        f"""Tests/System/Packaging/schemas "$PROGRAM"
+        f"""Tests/System/Node/Packaging/schemas "$PROGRAM"
         {DEBIAN_PACKAGE}
         archive=$(packaging/archive/build "$PROGRAM" .build/packages)
         lintian --fail-on error "$package"
-        python3 Tests/System/Packaging/service.py "$package"
-        Tests/System/Packaging/first-minute "$package" "$archive"
-        Tests/System/Packaging/installers "$(packaging/rpm/build "$PROGRAM" .build/packages)" "$archive"
+        python3 Tests/System/Node/Packaging/service.py "$package"
+        Tests/System/Node/Packaging/first-minute "$package" "$archive"
+        Tests/System/Node/Packaging/installers "$(packaging/rpm/build "$PROGRAM" .build/packages)" "$archive"
         LC_ALL=C.UTF-8 ansible-playbook --syntax-check -i cluster-configs/ansible/{{inventory,playbook}}.yml""",
         requires=[
             CHECKERS,
@@ -156,16 +156,18 @@ SYSTEM = [
         ],
         uses_ports=False,
     ),
-    system("api", python("System/API/main.py", CHECKERS.name), requires=[CHECKERS], cores=0.5),
-    namespaced("notifications", python("System/Notifications/main.py"), arguments=["--only dead_standby"], cores=0.1),
-    system("changes", python("System/Changes/main.py"), cores=0.3),
-    system("docs", python("System/Docs/main.py")),
+    system("api", python("System/Operation/API/main.py", CHECKERS.name), requires=[CHECKERS], cores=0.5),
+    namespaced(
+        "notifications", python("System/Operation/Notifications/main.py"), arguments=["--only dead_standby"], cores=0.1
+    ),
+    system("changes", python("System/Operation/Changes/main.py"), cores=0.3),
+    system("docs", python("System/Operation/Docs/main.py")),
     Suite(
         "site",
-        "python3 Tests/System/Browser/manual_search.py",
+        "python3 Tests/System/Operation/Browser/manual_search.py",
         requires=[*CHROMIUM, Requirement(".build/mkdocs/bin/mkdocs", "tool-mkdocs")],
     ),
-    namespaced("first-week", python("System/Docs/first_week.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
+    namespaced("first-week", python("System/Operation/Docs/first_week.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
     in_process(
         "proxy-epoll",
         command=f"GWNODE_ENGINE=epoll {SWIFT} {IO_ONLY}",
@@ -175,7 +177,9 @@ SYSTEM = [
     ),
     system(
         "browser",
-        "; ".join(python(f"System/Browser/{name}.py") for name in ("main", "sign_in", "mutual_tls", "cross_site")),
+        "; ".join(
+            python(f"System/Operation/Browser/{name}.py") for name in ("main", "sign_in", "mutual_tls", "cross_site")
+        ),
         requires=[*CHROMIUM, Requirement("certutil", "setup-test"), Requirement("curl", "setup-test")],
         cores=0.5,
     ),
@@ -187,20 +191,25 @@ SYSTEM = [
         cores=0.5,
     ),
     system("examples", python("Interop/Examples/main.py"), requires=[Requirement("curl", "setup-test")], cores=0.2),
-    namespaced("faults", python("System/Faults/main.py"), arguments=["--faults 8 --seed 49 --timing cautious"]),
+    namespaced(
+        "faults", python("System/Failover/Faults/main.py"), arguments=["--faults 8 --seed 49 --timing cautious"]
+    ),
     namespaced(
         "moves",
-        python("System/Moves/main.py"),
+        python("System/Failover/Moves/main.py"),
         arguments=["--count 8 --seed 49", "--spread --count 3 --seed 4 --only drain --only kill"],
         cores=0.5,
     ),
-    namespaced("admissions", python("System/Moves/admissions.py"), cores=0.3),
+    namespaced("admissions", python("System/Failover/Moves/admissions.py"), cores=0.3),
     namespaced(
-        "resets", python("System/Moves/resets.py"), arguments=["removal", "crash", "owner-crash", "stop"], cores=0.3
+        "resets",
+        python("System/Failover/Moves/resets.py"),
+        arguments=["removal", "crash", "owner-crash", "stop"],
+        cores=0.3,
     ),
     namespaced(
         "stale-segments",
-        python("System/Moves/stale.py"),
+        python("System/Failover/Moves/stale.py"),
         arguments=[
             *("", "--close --ipv6", "--kill", "--no-forwarding --ipv6", "--no-forwarding --close"),
             *("--delayed", "--delayed --no-forwarding --ipv6"),
@@ -209,67 +218,76 @@ SYSTEM = [
     ),
     namespaced(
         "tunnel-probation",
-        python("System/Moves/probation.py"),
+        python("System/Failover/Moves/probation.py"),
         arguments=["--successor loses-carrier", "--successor dies", "--successor is-killed"],
         cores=0.3,
     ),
-    namespaced("second-failure", python("System/Moves/second_failure.py"), cores=0.3),
+    namespaced("second-failure", python("System/Failover/Moves/second_failure.py"), cores=0.3),
     namespaced(
         "lone-tunnels",
-        python("System/Moves/without_quorum.py"),
+        python("System/Failover/Moves/without_quorum.py"),
         arguments=["forwarding", "successor-dies", "successor-reboots"],
         cores=0.3,
     ),
-    namespaced("addresses", python("System/Addresses/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.5),
-    namespaced("interfaces", python("System/Addresses/networks.py"), requires=NAMESPACE_TOOLS, cores=0.3),
-    system("switching", python("System/Switching/main.py"), requires=[Requirement("curl", "setup-test")], cores=0.2),
-    namespaced("convert", python("System/Convert/main.py"), requires=ORIGINALS, cores=0.7),
+    namespaced(
+        "addresses", python("System/Failover/Addresses/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.5
+    ),
+    namespaced("interfaces", python("System/Failover/Addresses/networks.py"), requires=NAMESPACE_TOOLS, cores=0.3),
+    system(
+        "switching", python("System/Traffic/Switching/main.py"), requires=[Requirement("curl", "setup-test")], cores=0.2
+    ),
+    namespaced("convert", python("System/Traffic/Convert/main.py"), requires=ORIGINALS, cores=0.7),
     namespaced(
         "cutover",
-        python("System/Convert/cutover.py"),
+        python("System/Traffic/Convert/cutover.py"),
         requires=[*ORIGINALS, Requirement("arping", "setup-test")],
         cores=0.5,
     ),
-    system("php", python("System/PHP/main.py"), requires=[Requirement("nginx", "setup-test")], cores=0.3),
-    system("plans", python("System/Plans/main.py"), cores=0.3),
+    system("php", python("System/Traffic/PHP/main.py"), requires=[Requirement("nginx", "setup-test")], cores=0.3),
+    system("plans", python("System/Traffic/Plans/main.py"), cores=0.3),
     lifecycle("lifecycle", arguments=["--seed 1"]),
     namespaced(
-        "combinations", debian_python("System/Combinations/main.py"), arguments=["--cases 100"], requires=COMBINATIONS
+        "combinations",
+        debian_python("System/Traffic/Combinations/main.py"),
+        arguments=["--cases 100"],
+        requires=COMBINATIONS,
     ),
     namespaced(
-        "crashes", python("System/Crashes/main.py"), requires=[*NAMESPACE_TOOLS, Requirement("curl", "setup-test")]
+        "crashes", python("System/Node/Crashes/main.py"), requires=[*NAMESPACE_TOOLS, Requirement("curl", "setup-test")]
     ),
     namespaced(
         "readiness",
-        python("System/Readiness/main.py"),
+        python("System/Failover/Readiness/main.py"),
         arguments=["host-without-certificate blocked-port"],
         cores=0.2,
     ),
-    namespaced("cloud-outage", python("System/Readiness/cloud_outage.py"), cores=0.1),
-    namespaced("exclusive", python("System/Addresses/exclusive.py"), cores=0.3),
-    namespaced("storage", python("System/Storage/main.py"), cores=0.2),
+    namespaced("cloud-outage", python("System/Failover/Readiness/cloud_outage.py"), cores=0.1),
+    namespaced("exclusive", python("System/Failover/Addresses/exclusive.py"), cores=0.3),
+    namespaced("storage", python("System/Consensus/Storage/main.py"), cores=0.2),
     namespaced(
         "mounts",
-        python("System/Mounts/main.py"),
+        python("System/Node/Mounts/main.py"),
         requires=[*NAMESPACE_TOOLS, Requirement("bindfs", "setup-test")],
         allowed_skips=["needs FUSE"],
         cores=0.3,
     ),
-    namespaced("stops", python("System/Stops/main.py"), cores=0.3),
-    namespaced("clones", python("System/Clones/main.py"), cores=0.3),
-    namespaced("reverts", python("System/Clones/reverts.py"), cores=0.3),
+    namespaced("stops", python("System/Failover/Stops/main.py"), cores=0.3),
+    namespaced("clones", python("System/Consensus/Clones/main.py"), cores=0.3),
+    namespaced("reverts", python("System/Consensus/Clones/reverts.py"), cores=0.3),
     namespaced(
         "snapshots",
-        python("System/Clones/snapshots.py"),
+        python("System/Consensus/Clones/snapshots.py"),
         arguments=["together", "one-by-one", "learner", "keep-newer", "keep-older"],
         cores=0.3,
     ),
-    namespaced("recovery", python("System/Recovery/main.py"), cores=0.3),
-    namespaced("securing", python("System/Securing/main.py"), cores=0.3),
-    namespaced("lease", python("System/Lease/main.py"), cores=0.3),
-    namespaced("dns-outage", python("System/DNSOutage/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.3),
-    namespaced("routers", python("System/Routers/safety.py"), cores=0.2),
-    namespaced("anycast", python("System/Routers/anycast_safety.py"), cores=0.2),
+    namespaced("recovery", python("System/Consensus/Recovery/main.py"), cores=0.3),
+    namespaced("securing", python("System/Consensus/Securing/main.py"), cores=0.3),
+    namespaced("lease", python("System/Failover/Lease/main.py"), cores=0.3),
+    namespaced(
+        "dns-outage", python("System/Consensus/DNSOutage/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.3
+    ),
+    namespaced("routers", python("System/Failover/Routers/safety.py"), cores=0.2),
+    namespaced("anycast", python("System/Failover/Routers/anycast_safety.py"), cores=0.2),
     system(
         "tls",
         f"{python('Interop/TLS/main.py', CHECKERS.name)}; {python('Interop/TLS/records.py', CHECKERS.name)}",
@@ -278,7 +296,7 @@ SYSTEM = [
     system(
         "released",
         f"""[ $# != 0 ] || exec echo 'SKIPPED released: GWNODE_RELEASED is not set'
-        {python("System/Released/main.py")}""",
+        {python("System/Node/Released/main.py")}""",
         arguments=RELEASED_PROGRAMS or [""],
         # A clone has no released program. The nightly suite last-release builds one.
         allowed_skips=["GWNODE_RELEASED is not set"],
@@ -291,10 +309,10 @@ SYSTEM = [
         uses_ports=False,
     ),
     namespaced("bad-days-checks", 'GWNODE="$PROGRAM" benchmarks/bad-days/test "$@"', requires=ORIGINALS, cores=0.5),
-    namespaced("exits", python("System/Lab/exits.py")),
-    Suite("excuses", "python3 -m unittest discover Tests/System/Lab", uses_ports=False),
-    Suite("move-checks", "python3 -m unittest discover Tests/System/Moves", uses_ports=False),
-    Suite("setup", "Tests/System/Setup/run", uses_ports=False),
+    namespaced("exits", python("System/Harness/Lab/exits.py")),
+    Suite("excuses", "python3 -m unittest discover Tests/System/Harness/Lab", uses_ports=False),
+    Suite("move-checks", "python3 -m unittest discover Tests/System/Failover/Moves", uses_ports=False),
+    Suite("setup", "Tests/System/Harness/Setup/run", uses_ports=False),
     # Its clients have real timeouts, so it comes last, when no heavy suite can starve them or their backend.
     mixed(
         "mix",
@@ -321,8 +339,10 @@ INTEROP = [
         debian_python("Interop/Servers/failures.py"),
         requires=[PYTHON_H2, Requirement("ss", "setup-interop")],
     ),
-    nightly("misjudgements", python("System/Readiness/misjudgements.py"), requires=NAMESPACE_TOOLS),
-    nightly("conditions", python("System/Readiness/main.py"), arguments=["--thorough"], requires=NAMESPACE_TOOLS),
+    nightly("misjudgements", python("System/Failover/Readiness/misjudgements.py"), requires=NAMESPACE_TOOLS),
+    nightly(
+        "conditions", python("System/Failover/Readiness/main.py"), arguments=["--thorough"], requires=NAMESPACE_TOOLS
+    ),
     nightly(
         "patroni-address",
         python("Interop/Examples/patroni_address.py"),
@@ -334,7 +354,7 @@ INTEROP = [
     nightly("ntlm", debian_python("Interop/Servers/ntlm.py"), requires=[Requirement("apache2", "setup-interop")]),
     nightly(
         "address-failovers",
-        python("System/Addresses/main.py"),
+        python("System/Failover/Addresses/main.py"),
         arguments=["--times 10 --timing lan"],
         requires=[*NAMESPACE_TOOLS, DNSMASQ],
     ),
@@ -367,12 +387,13 @@ INTEROP = [
     ),
     nightly(
         "survival",
-        f"PYTHONPATH+=:$PWD/Tests/System/Moves {debian_python('Interop/Servers/survival.py')}",
+        f"PYTHONPATH+=:$PWD/Tests/System/Failover/Moves {debian_python('Interop/Servers/survival.py')}",
         requires=[Requirement("mosquitto", "setup-interop")],
     ),
     nightly(
         "identity",
-        f'PYTHONPATH+=:$PWD/Tests/System/Browser {debian_python("Interop/Servers/identity.py")} "$PWD/.build/identity"',
+        f'PYTHONPATH+=:$PWD/Tests/System/Operation/Browser '
+        f'{debian_python("Interop/Servers/identity.py")} "$PWD/.build/identity"',
         requires=[
             Requirement("chromium", "setup-interop"),
             Requirement(".build/identity/oauth2-proxy", "tool-identity"),
@@ -388,10 +409,20 @@ INTEROP = [
         unshared("--mount --uts", f"{python('Interop/ACME/dns01.py')} --authoritative"),
         requires=[*PEBBLE, KNOT],
     ),
-    nightly("bgp-failover", f"ROUTING_DAEMONS=.build/routers {python('System/Routers/failover.py')}", requires=ROUTERS),
-    nightly("bgp-anycast", f"ROUTING_DAEMONS=.build/routers {python('System/Routers/anycast.py')}", requires=ROUTERS),
     nightly(
-        "anycast-scale", f"ROUTING_DAEMONS=.build/routers {python('System/Routers/anycast_scale.py')}", requires=ROUTERS
+        "bgp-failover",
+        f"ROUTING_DAEMONS=.build/routers {python('System/Failover/Routers/failover.py')}",
+        requires=ROUTERS,
+    ),
+    nightly(
+        "bgp-anycast",
+        f"ROUTING_DAEMONS=.build/routers {python('System/Failover/Routers/anycast.py')}",
+        requires=ROUTERS,
+    ),
+    nightly(
+        "anycast-scale",
+        f"ROUTING_DAEMONS=.build/routers {python('System/Failover/Routers/anycast_scale.py')}",
+        requires=ROUTERS,
     ),
     nightly("real-examples", f"{python('Interop/Examples/main.py')} --real .build/kubernetes", requires=KUBERNETES),
     nightly(
@@ -407,14 +438,17 @@ INTEROP = [
     ),
     nightly(
         "stream-moves",
-        f"{python('System/Moves/main.py')} --streams",
+        f"{python('System/Failover/Moves/main.py')} --streams",
         arguments=["--count 30"],
         requires=NAMESPACE_TOOLS,
     ),
     nightly(
-        "tls-moves", f"{debian_python('System/Moves/main.py')} --tls", arguments=["--count 30"], requires=[PYTHON_H2]
+        "tls-moves",
+        f"{debian_python('System/Failover/Moves/main.py')} --tls",
+        arguments=["--count 30"],
+        requires=[PYTHON_H2],
     ),
-    nightly("planned-moves", debian_python("System/Moves/planned.py"), requires=[PYTHON_H2]),
+    nightly("planned-moves", debian_python("System/Failover/Moves/planned.py"), requires=[PYTHON_H2]),
 ]
 
 # A release must pass these in addition to CI.
@@ -431,7 +465,9 @@ RELEASE = [
         command=f"GWNODE_WHOLE_BUFFERS=1 {SWIFT} {IO_ONLY}",
         arguments=["--filter '^ProxyTests.*(Engine|Flow|Tunnel)Tests'"],
     ),
-    nightly("last-release", python("System/Released/main.py"), arguments=LAST_RELEASES, requires=LAST_RELEASE_BUILD),
+    nightly(
+        "last-release", python("System/Node/Released/main.py"), arguments=LAST_RELEASES, requires=LAST_RELEASE_BUILD
+    ),
 ]
 
 NIGHTLY = [
@@ -459,7 +495,7 @@ NIGHTLY = [
     ),
     nightly(
         "random-conversions",
-        python("System/Convert/main.py"),
+        python("System/Traffic/Convert/main.py"),
         arguments=["--only random --first 100 --seeds 300"],
         requires=ORIGINALS,
         uses_ports=False,
@@ -504,7 +540,7 @@ NIGHTLY = [
     ),
     nightly(
         "image",
-        f'{DEBIAN_PACKAGE}; unshare --mount Tests/System/Packaging/image "$package"',
+        f'{DEBIAN_PACKAGE}; unshare --mount Tests/System/Node/Packaging/image "$package"',
         requires=[
             *NAMESPACE_TOOLS,
             *(Requirement(name, "setup-image") for name in ("podman", "crun")),
@@ -515,7 +551,7 @@ NIGHTLY = [
     ),
     nightly(
         "ansible",
-        f'{DEBIAN_PACKAGE}; Tests/System/Packaging/playbook .build-released/gwnode.deb "$package"',
+        f'{DEBIAN_PACKAGE}; Tests/System/Node/Packaging/playbook .build-released/gwnode.deb "$package"',
         requires=[
             *SYSTEMD_12,
             *(Requirement(name, "setup-ansible") for name in ("ansible-playbook", "ssh")),
@@ -526,24 +562,24 @@ NIGHTLY = [
     nightly(
         "service-debian-13",
         f"""{DEBIAN_PACKAGE}
-        python3 Tests/System/Docs/first_week.py "$PROGRAM" --debian 13
-        python3 Tests/System/Packaging/service.py "$package" --debian 13 "$@" """,
+        python3 Tests/System/Operation/Docs/first_week.py "$PROGRAM" --debian 13
+        python3 Tests/System/Node/Packaging/service.py "$package" --debian 13 "$@" """,
         requires=[*SYSTEMD_13, *PEBBLE, DNSMASQ],
     ),
     nightly(
         "service-debian-kernel",
-        f'{DEBIAN_PACKAGE}; python3 Tests/System/Packaging/service.py "$package" --vm "$@"',
+        f'{DEBIAN_PACKAGE}; python3 Tests/System/Node/Packaging/service.py "$package" --vm "$@"',
         requires=EMULATOR,
     ),
     nightly(
         "service-upgrade",
         f"""{DEBIAN_PACKAGE}
-        python3 Tests/System/Packaging/rolling_upgrade.py "$package" .build-released/gwnode.deb "$@" """,
+        python3 Tests/System/Node/Packaging/rolling_upgrade.py "$package" .build-released/gwnode.deb "$@" """,
         requires=[*MIX, *SYSTEMD_12, Requirement(".build-released/gwnode.deb", "build-released")],
     ),
     nightly(
         "all-combinations",
-        debian_python("System/Combinations/main.py"),
+        debian_python("System/Traffic/Combinations/main.py"),
         arguments=[
             f"--engine {engine} --rounds 3 {options}"
             for engine in ("io_uring", "epoll")
@@ -563,8 +599,8 @@ NIGHTLY = [
         ],
         uses_ports=False,
     ),
-    nightly("guides", python("System/Docs/guides.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
-    nightly("all-notifications", python("System/Notifications/main.py"), requires=NAMESPACE_TOOLS),
+    nightly("guides", python("System/Operation/Docs/guides.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
+    nightly("all-notifications", python("System/Operation/Notifications/main.py"), requires=NAMESPACE_TOOLS),
     nightly("acme-renew", unshared("", f"{python('Interop/ACME/one_step.py')} --renew"), requires=PEBBLE),
     nightly("acme-scale", python("Interop/ACME/scale.py"), requires=PEBBLE),
     replace(
@@ -579,7 +615,7 @@ NIGHTLY = [
     ),
     nightly(
         "default-lifecycle",
-        python("System/Lifecycle/main.py"),
+        python("System/Failover/Lifecycle/main.py"),
         arguments=["--steps 50 --timing lan"] * 2,
         requires=MIX,
         uses_ports=False,

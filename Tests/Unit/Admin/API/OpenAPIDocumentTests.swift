@@ -5,7 +5,7 @@ import Model
 import Posix
 import Testing
 
-/// Checks the OpenAPI document against the admin routes. A script in Tests/System/API checks it against the responses of a
+/// Checks the OpenAPI document against the admin routes. The suite `api` checks it against the responses of a
 /// real cluster.
 @Suite struct OpenAPIDocumentTests {
     private static let document = OpenAPIDocument.make(version: "0.1.0")

@@ -1,6 +1,6 @@
 """Takes the manual's picture of the dashboard from the demo, with one node down.
 
-PYTHONPATH=Tests/Support python3 Tests/System/Browser/picture.py BINARY FILE
+PYTHONPATH=Tests/Support python3 Tests/System/Operation/Browser/picture.py BINARY FILE
 """
 
 import json

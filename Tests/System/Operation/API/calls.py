@@ -299,11 +299,11 @@ def check(nodes):
     follower = json.loads(nodes.get(1, "/v1/leader"))["leader"] % 3 + 1
     caller.call("demoteMember", f"/v1/members/{follower}/vote", None, {}, 202, retries=600)
     caller.call("promoteMember", f"/v1/members/{follower}/vote", b"", {}, 202, retries=600)
-    # These succeed only without a quorum, which Tests/System/Network/WithoutQuorumTests.swift covers.
+    # These succeed only without a quorum, which Tests/System/Failover/Network/WithoutQuorumTests.swift covers.
     need_lost_quorum = {"holdAddresses", "releaseAddresses"}
-    # This needs an identity provider, which Tests/System/Browser/sign_in.py has.
+    # This needs an identity provider, which Tests/System/Operation/Browser/sign_in.py has.
     need_provider = {"signOut"}
-    # These need feature level 5, which Tests/System/Changes and Tests/Interop/ACME have.
+    # These need feature level 5, which Tests/System/Operation/Changes and Tests/Interop/ACME have.
     need_newest_level = {"restoreCertificate", "renewCertificate"}
     shown = {name for name, *_, status in CALLS + CALLS_WITH_TLS if status < 300}
     shown |= {"rotateAuthority", "getAuthority", "demoteMember"}

@@ -1,7 +1,7 @@
 # What happens to a gateway, and which alerts fire then: all of them, and no others. `promtool test rules` runs it.
 # metrics.py demands two results for each alert: one in which it fires, and one in which a cluster has all of its metrics
 # and it does not.
-rule_files: [../../../cluster-configs/production/alerts.yml]
+rule_files: [../../../../cluster-configs/production/alerts.yml]
 evaluation_interval: 15s
 tests:
   - name: all nodes die

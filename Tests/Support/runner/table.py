@@ -58,6 +58,11 @@ def python(path: str, interpreter: str = "python3") -> str:
     return f'{interpreter} Tests/{path} "$PROGRAM" "$@"'
 
 
+def scripts_in(folder: str) -> str:
+    """The first argument names the script, so that the runs of one suite can use several."""
+    return f'python3 Tests/{folder}/"$1".py "$PROGRAM" "${{@:2}}"'
+
+
 def unshared(options: str, command: str) -> str:
     return f'unshare --map-root-user --net {options} bash -ec {shlex.quote(f"ip link set lo up; {command}")} - "$@"'
 
@@ -111,9 +116,12 @@ QUICK = [
 OPTIMISED = [
     in_process("optimised-units", arguments=UNITS, allowed_skips=[*UNIT_SKIPS, "needs an unoptimised build"]),
     in_process("simulations", arguments=["--filter ^SimulationTests"], allowed_skips=[]),
-    in_process("one-mistake", arguments=["--filter ^FuzzTests.OneMistakeTests"], allowed_skips=[]),
+    in_process(
+        "fuzz-corpus",
+        arguments=["--filter ^FuzzTests.OneMistakeTests", "--filter ^FuzzTests --skip OneMistakeTests"],
+        allowed_skips=[],
+    ),
     clusters("clusters", program=OPTIMISED_TESTS, shards="^ClusterTests"),
-    in_process("fuzz-corpus", arguments=["--filter ^FuzzTests --skip OneMistakeTests"], allowed_skips=[]),
     mutants_apply("mutants-apply", program=Requirement(".build/release/write-mutants", "build-tests")),
     RUNNER,
 ]
@@ -217,16 +225,13 @@ SYSTEM = [
         cores=0.3,
     ),
     namespaced(
-        "tunnel-probation",
-        python("System/Failover/Moves/probation.py"),
-        arguments=["--successor loses-carrier", "--successor dies", "--successor is-killed"],
-        cores=0.3,
-    ),
-    namespaced("second-failure", python("System/Failover/Moves/second_failure.py"), cores=0.3),
-    namespaced(
-        "lone-tunnels",
-        python("System/Failover/Moves/without_quorum.py"),
-        arguments=["forwarding", "successor-dies", "successor-reboots"],
+        "tunnels",
+        scripts_in("System/Failover/Moves"),
+        arguments=[
+            *(f"probation --successor {fate}" for fate in ("loses-carrier", "dies", "is-killed")),
+            "second_failure",
+            *(f"without_quorum {name}" for name in ("forwarding", "successor-dies", "successor-reboots")),
+        ],
         cores=0.3,
     ),
     namespaced(
@@ -273,11 +278,13 @@ SYSTEM = [
     ),
     namespaced("stops", python("System/Failover/Stops/main.py"), cores=0.3),
     namespaced("clones", python("System/Consensus/Clones/main.py"), cores=0.3),
-    namespaced("reverts", python("System/Consensus/Clones/reverts.py"), cores=0.3),
     namespaced(
-        "snapshots",
-        python("System/Consensus/Clones/snapshots.py"),
-        arguments=["together", "one-by-one", "learner", "keep-newer", "keep-older"],
+        "reverts",
+        scripts_in("System/Consensus/Clones"),
+        arguments=[
+            "reverts",
+            *(f"snapshots {name}" for name in ("together", "one-by-one", "learner", "keep-newer", "keep-older")),
+        ],
         cores=0.3,
     ),
     namespaced("recovery", python("System/Consensus/Recovery/main.py"), cores=0.3),
@@ -310,8 +317,12 @@ SYSTEM = [
     ),
     namespaced("bad-days-checks", 'GWNODE="$PROGRAM" benchmarks/bad-days/test "$@"', requires=ORIGINALS, cores=0.5),
     namespaced("exits", python("System/Harness/Lab/exits.py")),
-    Suite("excuses", "python3 -m unittest discover Tests/System/Harness/Lab", uses_ports=False),
-    Suite("move-checks", "python3 -m unittest discover Tests/System/Failover/Moves", uses_ports=False),
+    Suite(
+        "move-checks",
+        'python3 -m unittest discover "$@"',
+        arguments=["Tests/System/Harness/Lab", "Tests/System/Failover/Moves"],
+        uses_ports=False,
+    ),
     Suite("setup", "Tests/System/Harness/Setup/run", uses_ports=False),
     # Its clients have real timeouts, so it comes last, when no heavy suite can starve them or their backend.
     mixed(
@@ -392,7 +403,7 @@ INTEROP = [
     ),
     nightly(
         "identity",
-        f'PYTHONPATH+=:$PWD/Tests/System/Operation/Browser '
+        f"PYTHONPATH+=:$PWD/Tests/System/Operation/Browser "
         f'{debian_python("Interop/Servers/identity.py")} "$PWD/.build/identity"',
         requires=[
             Requirement("chromium", "setup-interop"),
@@ -620,10 +631,16 @@ NIGHTLY = [
         requires=MIX,
         uses_ports=False,
     ),
-    mixed("mix-transfers", arguments=["--transfers 100 --returns 20 --flushes 10 --reloads 10"]),
-    mixed("mix-maintenance", arguments=["--restarts 2 --drains 2 --waiting-drains 2"]),
-    mixed("mix-pauses", arguments=["--pauses 50"] * 2),
-    mixed("mix-random", arguments=[*["--random-events 100"] * 3, "--cut-offs 10"]),
+    mixed(
+        "long-mix",
+        arguments=[
+            "--transfers 100 --returns 20 --flushes 10 --reloads 10",
+            "--restarts 2 --drains 2 --waiting-drains 2",
+            *["--pauses 50"] * 2,
+            *["--random-events 100"] * 3,
+            "--cut-offs 10",
+        ],
+    ),
     mixed(
         "mix-variants",
         arguments=[

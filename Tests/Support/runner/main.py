@@ -17,6 +17,12 @@ from runner.report import Result, print_report
 from runner.suite import Suite
 from runner.supervisor import STOP_SIGNALS
 
+CI_TIERS = ["optimised", "system"]
+
+
+def in_repository(path: str) -> Path:
+    return Path(os.path.relpath(Path(path).resolve(), ROOT))
+
 
 def parse(tiers: dict[str, list[Suite]], words: list[str]) -> tuple[argparse.Namespace, list[Suite]]:
     parser = argparse.ArgumentParser(
@@ -24,10 +30,17 @@ def parse(tiers: dict[str, list[Suite]], words: list[str]) -> tuple[argparse.Nam
         usage="%(prog)s [OPTION…] [SUITE|TIER…] [-- ARGUMENT…]",
         description="Runs test suites in parallel. It builds and installs nothing; `make test-SUITE` does.",
         epilog="The arguments after -- replace those of one suite, which then has no timeout. Paths in them are "
-        "relative to the repository. If CI is set, a skip fails unless Tests/Support/runner/table.py allows it.",
+        "relative to the repository. If CI is set, a skip fails unless Tests/Support/runner/table allows it.",
     )
     parser.add_argument("names", nargs="*", type=str.lower, metavar="SUITE|TIER", help="the default is quick")
-    parser.add_argument("--list", action="store_true", help="print the suites with their tiers and requirements")
+    parser.add_argument("--list", action="store_true", help="print the suites with their tiers and purposes")
+    parser.add_argument(
+        "--covering",
+        nargs="+",
+        type=in_repository,
+        metavar="PATH",
+        help="keep only the suites that cover one of these files or folders; the default tiers are then those of CI",
+    )
     parser.add_argument("--make-targets", action="store_true", help="print the make targets that the suites need")
     parser.add_argument("--binary", type=os.path.abspath, help="the gwnode to test, in place of the one that was built")
     parser.add_argument("--cores", type=float, default=len(os.sched_getaffinity(0)), help="0 runs one at a time")
@@ -36,10 +49,15 @@ def parse(tiers: dict[str, list[Suite]], words: list[str]) -> tuple[argparse.Nam
     options = parser.parse_intermixed_args(words[:end])
     options.arguments = words[end + 1 :]
 
-    names = set(options.names or (tiers if options.list else ["quick"]))
+    default_tiers = CI_TIERS if options.covering else ["quick"]
+    names = set(options.names or (tiers if options.list else default_tiers))
     selected = {suite.name: suite for tier in tiers for suite in tiers[tier] if names & {tier, suite.name}}
     if unknown := names - {*tiers, *selected}:
         parser.error(f"there is no suite or tier {', '.join(sorted(unknown))}; see --list")
+    if options.covering:
+        selected = {name: suite for name, suite in selected.items() if any(map(suite.is_affected_by, options.covering))}
+        if not selected:
+            parser.error(f"no suite of {', '.join(sorted(names))} covers {', '.join(map(str, options.covering))}")
     if options.arguments and len(selected) != 1:
         parser.error("arguments after -- need exactly one suite")
     return options, [with_options(suite, options) for suite in selected.values()]
@@ -120,7 +138,7 @@ def main(tiers: dict[str, list[Suite]], words: list[str]) -> int:
     if options.list:
         for suite in suites:
             its_tiers = ",".join(tier for tier in tiers if any(other.name == suite.name for other in tiers[tier]))
-            print(f"{suite.name:22}{its_tiers:32}{' '.join(needed.name for needed in suite.requires)}".rstrip())
+            print(f"{suite.name:22}{its_tiers:32}{suite.purpose}")
     elif options.make_targets:
         # Tools come first, so that a password prompt or a failed installation does not wait for a build.
         requirements = [tool for suite in suites for tool in suite.requires] + [suite.program for suite in suites]

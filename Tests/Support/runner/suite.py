@@ -1,8 +1,9 @@
 """The types of the table of suites."""
 
+import re
 import shutil
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 
@@ -21,6 +22,10 @@ class Suite:
     name: str
     command: str
     """Bash runs this in the repository's root. $PROGRAM is the absolute path of `program`."""
+    purpose: str = field(kw_only=True)
+    """This one sentence says what a pass proves."""
+    covers: Sequence[str] = field(kw_only=True)
+    """The suite is worth running after a change in or below these folders, which are relative to the repository."""
     program: Requirement | None = None
     """The suite tests this file, and fails without it."""
     arguments: Sequence[str] = ("",)
@@ -41,3 +46,8 @@ class Suite:
     @property
     def is_swift(self) -> bool:
         return self.program is not None and self.program.name.endswith(".xctest")
+
+    def is_affected_by(self, path: Path) -> bool:
+        """The path is a file or folder, relative to the repository. The folders of the suite's scripts count too."""
+        folders = map(Path, [*self.covers, *re.findall(r"\bTests/[\w/]+/", self.command)])
+        return any(path.is_relative_to(folder) or folder.is_relative_to(path) for folder in folders)

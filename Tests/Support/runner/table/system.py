@@ -405,6 +405,22 @@ SYSTEM = [
         cores=0.3,
     ),
     namespaced(
+        "stored-data",
+        unshared("", python("System/Consensus/StoredData/main.py")),
+        purpose="The data directories and backups of every release open whole, and their feature level rises.",
+        covers=[
+            "Sources/Gateway/Configuration",
+            "Sources/Gateway/Node/Control",
+            "Sources/Gateway/Node/Offline",
+            "Sources/Gateway/Node/Secrets",
+            "Sources/Gateway/State",
+            "Sources/Raft/Storage",
+            "Tests/Corpus/released",
+        ],
+        arguments=["directories", "backups"],
+        cores=0.3,
+    ),
+    namespaced(
         "securing",
         python("System/Consensus/Securing/main.py"),
         purpose="Clusters with hand-written node files get TLS between their nodes, and keep it.",

@@ -51,26 +51,6 @@ import VirtualIP
         #expect(state.cluster.history.first?.author == "eva")
         #expect(state.cluster.level == .released)
     }
-
-    /// Uses a complete data directory, as a node left it when it was stopped.
-    @Test func replaysReleasedLog() throws {
-        let directory = try ReleasedFiles.unpack("cluster.tar.xz")
-        defer { _ = try? ChildProcess("/bin/rm", ["-r", directory]).wait() }
-        var recovered = NodeStorage<PosixFileSystem>.Recovered()
-        _ = try NodeStorage.open(
-            "\(directory)/data/gw1", disk: PosixFileSystem(),
-            owner: .init(cluster: "three-node", node: NodeID(1), newIncarnation: 1, created: "now"), options: .init(),
-            into: &recovered)
-        var state = ReplicatedState()
-        for entry in recovered.entries {
-            guard case .command(_, let bytes) = entry.payload else { continue }
-            _ = state.apply(try ReplicatedState.Change(decoding: bytes))
-        }
-        let expectedSource = try readFile(ReleasedFiles.path("config-shown.json5"), limit: 1 << 20)
-        #expect(state.cluster.configuration.map { Array($0.source.utf8) } == expectedSource)
-        #expect(state.keys.records[KeyValueKey("flags/checkout")!]?.value == Array("on".utf8))
-        #expect(state.cluster.backends.values.count { $0.mode == .draining } == 1)
-    }
 }
 
 /// Files in the formats of a commit, by default that of the first release.
@@ -88,16 +68,15 @@ enum ReleasedFiles {
         }
     }
 
-    static func path(_ name: String, of commit: String = "55494ed") -> String {
-        let tests = #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
-        return "/\(tests)/Corpus/released/\(commit)/\(name)"
-    }
+    static let corpus = "/\(#filePath.split(separator: "/").dropLast(4).joined(separator: "/"))/Corpus/released"
+
+    static func path(_ name: String, of commit: String = "55494ed") -> String { "\(corpus)/\(commit)/\(name)" }
 
     /// Extracts the archive into a new temporary directory and returns its path.
-    static func unpack(_ name: String) throws -> String {
+    static func unpack(_ name: String, of commit: String = "55494ed") throws -> String {
         var template = Array("/tmp/gwnode-released-XXXXXX".utf8CString)
         let directory = try #require(mkdtemp(&template).map { String(cString: $0) })
-        let termination = try ChildProcess("/bin/tar", ["-xJf", path(name), "-C", directory]).wait()
+        let termination = try ChildProcess("/bin/tar", ["-xJf", path(name, of: commit), "-C", directory]).wait()
         #expect(termination == .exited(status: 0))
         return directory
     }

@@ -8,8 +8,8 @@ package struct SeedConfiguration: Sendable {
     let path: String
     private let source: String
     private let configuration: GatewayConfiguration
-    /// The feature level that the cluster must have before this configuration can be proposed.
-    let requiredLevel: FeatureLevelRequirement?
+    /// A setting that the previous release cannot read.
+    let levelRequirement: FeatureLevelRequirement?
     /// With one of these, the file is never proposed. The node starts all the same, because its cluster may not need it.
     package let unsafeSetting: ConfigurationProblem?
 
@@ -38,8 +38,7 @@ package struct SeedConfiguration: Sendable {
             configuration = reading.value
             source = String(decoding: bytes, as: UTF8.self)
             unsafeSetting = reading.unsafeSettings(in: source, file: path, on: node).first?.problem
-            requiredLevel =
-                reading.levelRequirement ?? Self.change(source, configuration, author: path).levelRequirement
+            levelRequirement = reading.levelRequirement
         } catch {
             throw .invalid(error)
         }
@@ -47,13 +46,10 @@ package struct SeedConfiguration: Sendable {
 
     /// The Raft command that installs this gateway file as the first configuration. It has no effect if the cluster
     /// already has one.
-    package var command: ClusterStateCommand { .applyConfiguration(Self.change(source, configuration, author: path)) }
-
-    private static func change(
-        _ source: String, _ configuration: GatewayConfiguration, author: String
-    ) -> ConfigurationChange {
-        ConfigurationChange(
-            source: source, configuration: configuration, expectedRevision: ConfigurationRevision.none, author: author,
-            at: .now())
+    package var command: ClusterStateCommand {
+        .applyConfiguration(
+            ConfigurationChange(
+                source: source, configuration: configuration, expectedRevision: ConfigurationRevision.none,
+                author: path, at: .now()))
     }
 }

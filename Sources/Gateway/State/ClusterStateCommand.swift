@@ -110,31 +110,13 @@ package struct ConfigurationChange: Equatable, Sendable {
         self.at = at
     }
 
-    /// The cluster feature level that this configuration change needs because of its size or its operator's
-    /// description, or nil if level 1 suffices. Keys in the text may require a higher level, which only the parser can
-    /// determine.
-    package var levelRequirement: FeatureLevelRequirement? {
-        if restoredRevision != nil {
-            return FeatureLevelRequirement(
-                level: RemovedBackendSettings.level, feature: "restoring modes and selections")
-        }
-        if pauseTolerance != GatewayConfiguration.legacyPauseTolerance {
-            return FeatureLevelRequirement(level: .fourth, feature: "pauseTolerance")
-        }
-        if hasAddressRules {
-            return FeatureLevelRequirement(level: .fourth, feature: "an address with needs or prefer")
-        }
-        if virtualAddresses.count > legacyMaxVirtualAddresses {
-            return FeatureLevelRequirement(level: .fourth, feature: "\(virtualAddresses.count) virtual addresses")
-        }
-        if backends.contains(where: \.address.isUnix) {
-            return FeatureLevelRequirement(level: .third, feature: "a Unix socket as a backend")
-        }
-        if !message.isEmpty { return FeatureLevelRequirement(level: .second, feature: "a message") }
-        if source.utf8.count > ClusterStateCommand.Limit.legacySourceBytes {
-            return FeatureLevelRequirement(level: .second, feature: "a gateway file of more than 1 MiB")
-        }
-        return nil
+    /// The lowest feature level whose format can represent the change.
+    var requiredLevel: FeatureLevel {
+        if restoredRevision != nil { return RemovedBackendSettings.level }
+        let hasAddressSettings: Bool = pauseTolerance != GatewayConfiguration.legacyPauseTolerance || hasAddressRules
+        if hasAddressSettings || virtualAddresses.count > legacyMaxVirtualAddresses { return .fourth }
+        if backends.contains(where: \.address.isUnix) { return .third }
+        return message.isEmpty && source.utf8.count <= ClusterStateCommand.Limit.legacySourceBytes ? .released : .second
     }
 
     /// Creates the change that applies `configuration`, which was parsed from `source`.

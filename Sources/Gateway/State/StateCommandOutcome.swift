@@ -37,8 +37,12 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
     case tooMany(what: String, limit: Int)
     /// The change contains a value that exceeds the limits of the log format.
     case beyondLimit(BinaryDecodingError)
-    /// The change needs a cluster feature level that the software versions of the listed members do not support.
-    case unsupportedByMembers(FeatureLevelRequirement, [String])
+    /// The change needs the newest feature level, and these members may still run the previous release.
+    case unsupportedByMembers(feature: String, [MemberReleases.Member])
+    /// The change needs a feature level to which the cluster would have risen by itself, but for the obstacle.
+    case awaitsUpgrade(LevelObstacle)
+    /// The cluster's feature level cannot store the change.
+    case belowLevel
 
     /// Whether another change came between the proposer's checks and its command.
     package var isConflict: Bool {
@@ -54,7 +58,7 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
         case .secret: false
         case .adminToken, .unusableBackend, .lastBackend: false
         case .revisionConflict, .keyConflict, .unknownBackend, .unknownUpstream, .staleTerm, .registration, .tooMany,
-            .consumer, .beyondLimit, .unsupportedByMembers:
+            .consumer, .beyondLimit, .unsupportedByMembers, .awaitsUpgrade, .belowLevel:
             false
         }
     }
@@ -93,8 +97,10 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
             "more than \(limit) \(what)"
         case .beyondLimit(let error):
             "the cluster cannot store this change (\(error.problem)); check the value, or make it smaller"
-        case .unsupportedByMembers(let requirement, let members):
-            "\(requirement.feature) is not known to \(members.joined(separator: ", ")); start or upgrade these nodes first"
+        case .unsupportedByMembers(let feature, let members):
+            "\(feature) is not known to \(members.map(\.description).joined(separator: ", ")); start or upgrade these nodes first"
+        case .awaitsUpgrade(let obstacle): "this change must wait until the upgrade has finished: \(obstacle)"
+        case .belowLevel: "this change must wait until the upgrade has finished; see `gwnode status`"
         }
     }
 }

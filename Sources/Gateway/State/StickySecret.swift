@@ -3,7 +3,7 @@ import Posix
 
 extension ClusterState {
     /// The secret is stored before an upstream needs it, because `sticky` sets no cookie without one.
-    package var lacksStickySecret: Bool { stickySecret == nil && level >= .second }
+    package var lacksStickySecret: Bool { stickySecret == nil }
 }
 
 extension ClusterStateCommand {

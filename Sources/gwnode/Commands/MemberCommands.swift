@@ -72,12 +72,19 @@ struct MembersAddCommand: Command {
 
     func run() throws(CommandError) {
         let client = try access.makeClient()
+        let before: StatusDocument = try client.status()
         try client.send(.put("/v1/members/\(id)", json: document))
+        let after: StatusDocument = try client.status()
+        if before.featureLevel == Int(FeatureLevel.ofPreviousRelease.rawValue),
+            after.featureLevel != before.featureLevel
+        {
+            Terminal.writeNotice("warning: \(Release.wayBackNotice(for: ClusterTrust.announcementRequirement.feature))")
+        }
         let name = printable(document.name)
         let futureRole = document.votes ? "becomes a voter once it has started and caught up" : "stays a learner"
         Terminal.write("\(name) (\(id)) was added to the cluster; it \(futureRole)\n")
         Terminal.write("Its node file needs `join: true` and these peers:\n")
-        Terminal.write(MemberListFormatter.peers(try client.status().nodes))
+        Terminal.write(MemberListFormatter.peers(after.nodes))
         guard try client.send(expecting: AuthorityDocument.self, .get("/v1/ca")).certificate != nil else { return }
         let token: NewJoinTokenDocument = try client.send(
             expecting: NewJoinTokenDocument.self, .post("/v1/join-tokens", json: JoinTokenRequestDocument(uses: 1)))
@@ -177,7 +184,7 @@ struct MembersRemoveCommand: Command {
         let client = try access.makeClient()
         let member = try client.member(node)
         let status = try client.status()
-        // The node checks this too, but only after the prompt, and not if it runs an older version.
+        // The node checks this too, but only after the prompt.
         let refusal = status.quorum ? ClusterAvailability(status).refusal(of: .remove(NodeID(member.id))) : nil
         if let refusal, !isForced { throw CommandError(.failure, printable("\(refusal)")) }
         guard try approval.approve(.memberRemoval(member, status), as: "Permanently remove \(member.name)") else {

@@ -86,6 +86,9 @@ struct RunCommand: Command {
             Log.error("not starting: \(refusal)")
             return .removed
         }
+        if oldProcess?.raisesLevel == false, let refusal = PredecessorLevelCheck(configPath: path).refusal() {
+            throw StartupError(refusal)
+        }
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess)
         let systemd = SystemdNotifier()
         Log.info(

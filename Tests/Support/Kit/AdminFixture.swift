@@ -42,7 +42,7 @@ final class FakeNode: AdminServices {
             // Most tests use texts that are not gateway files, so only uploads with parts are validated.
             if upload.involvesParts {
                 do throws(AdminError) {
-                    command = try ConfigurationProposal(upload, reusing: served).command(at: change.at).command
+                    command = try ConfigurationProposal(upload, reusing: served).command(at: change.at)
                 } catch { return .failure(error) }
                 _ = state.apply(.raiseLevel(.third, author: "test", at: change.at))
             }

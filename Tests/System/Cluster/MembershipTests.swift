@@ -89,7 +89,7 @@ extension ClusterTests {
             #expect(eventually { cluster.status()?.leader == 4 ? true : nil } == true)
         }
 
-        @Test func aDrainWaitsUnlessItHasNoTimeAndOnlyThenRaisesTheFeatureLevel() throws {
+        @Test func aDrainWaitsUnlessItHasNoTime() throws {
             let cluster = try TestCluster()
             try cluster.waitUntilCaughtUp()
             let name = "gw\(try cluster.leader())"
@@ -100,9 +100,7 @@ extension ClusterTests {
             }
             let plain = try status(after: ["--timeout", "0s"])
             #expect(plain.contains(#""complete":true"#) && plain.contains(#""wait":false"#))
-            #expect(try !cluster.run(["status"]).output.contains("feature level 4"))
             #expect(try status(after: []).contains(#""wait":true"#))
-            #expect(try cluster.run(["status"]).output.contains("feature level 4"))
             #expect(try status(after: ["--timeout", "0s"]).contains(#""wait":false"#))
         }
 

@@ -166,23 +166,23 @@ import Testing
 
     @Test func onlyANewClusterSecuresItselfAndOnlyWithAllMembers() throws {
         var state = ClusterState()
-        func remedy(isNew: Bool, isConnected: Bool = true, level: UInt8?) -> PlaintextRemedy? {
-            let members: [PlaintextRemedy.Member] = [
-                .init(name: "gw1", isConnected: true, newestLevel: 6),
-                .init(name: "gw2", isConnected: isConnected, newestLevel: level),
-            ]
-            return PlaintextRemedy(state.trust, isNewCluster: isNew, members: members)
+        func remedy(isNew: Bool, isConnected: Bool = true, version: String = "0.5.0") -> PlaintextRemedy? {
+            let releases = MemberReleases([
+                .init(name: "gw1", version: "0.5.0"), .init(name: "gw2", version: version, isConnected: isConnected),
+            ])
+            return PlaintextRemedy(state.trust, isNewCluster: isNew, releases)
         }
-        #expect(remedy(isNew: true, level: 6) == .startRotation)
-        #expect(remedy(isNew: true, isConnected: false, level: 6) == .awaitMembers(["gw2"]))
-        #expect(remedy(isNew: true, level: nil) == .awaitMembers(["gw2"]))
-        #expect(remedy(isNew: false, level: 5) == .awaitUpgrade && remedy(isNew: false, level: nil) == .awaitUpgrade)
-        #expect(remedy(isNew: false, isConnected: false, level: 6) == .askOperator)
+        #expect(remedy(isNew: true) == .startRotation)
+        #expect(remedy(isNew: true, isConnected: false) == .awaitMembers(["gw2"]))
+        #expect(remedy(isNew: true, version: "") == .awaitMembers(["gw2"]))
+        #expect(remedy(isNew: false, version: "0.4.0") == .awaitUpgrade)
+        #expect(remedy(isNew: false, version: "") == .awaitUpgrade)
+        #expect(remedy(isNew: false, isConnected: false) == .askOperator)
         _ = state.apply(.raiseLevel(.third, author: "test", at: .now()))
         _ = state.apply(.changeTrust(TrustChange(.startRotation, author: "test", at: .now())))
-        #expect(remedy(isNew: true, level: 6) == .awaitRotation)
+        #expect(remedy(isNew: true) == .awaitRotation)
         state = try Cluster().state
-        #expect(remedy(isNew: true, level: 6) == nil && remedy(isNew: false, level: 6) == nil)
+        #expect(remedy(isNew: true) == nil && remedy(isNew: false) == nil)
     }
 
     @Test func aRestoreForgetsAFirstKeyThatWasNeverActive() {

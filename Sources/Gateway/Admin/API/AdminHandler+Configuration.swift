@@ -121,7 +121,7 @@ extension AdminHandler {
             var upload = ConfigurationUpload(files: ConfigurationFile.stored(sources), author: "").made(by: principal)
             upload.author = history.author(principal.author, restoring: target)
             upload.removedParts = current.keys.filter { sources[$0] == nil }.sorted()
-            upload.restoredRevision = state.level >= RemovedBackendSettings.level ? target : nil
+            upload.restoredRevision = target
             return PlannedChange(upload: upload, isBoundToState: true) {
                 .json(
                     RestoredDocument(

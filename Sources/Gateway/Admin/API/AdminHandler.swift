@@ -123,15 +123,9 @@ package struct AdminHandler: Sendable {
                 respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
             }
         case .trust(let operation): serve(operation, author: author, respond)
-        case .changeMember(let memberRequest, let isForced, let fallback):
+        case .changeMember(let memberRequest, let isForced):
             let change = MemberChangeCommand(memberRequest, author: author, at: .now())
-            services.changeMember(change, isForced: isForced, options) { result in
-                guard let fallback, case .failure(.refused(.unsupportedByMembers)) = result else {
-                    return respond(Self.response(accepting: result))
-                }
-                let change = MemberChangeCommand(fallback, author: author, at: .now())
-                services.changeMember(change, isForced: isForced, options) { respond(Self.response(accepting: $0)) }
-            }
+            services.changeMember(change, isForced: isForced, options) { respond(Self.response(accepting: $0)) }
         case .transferLeadership(let target):
             services.transferLeadership(LeadershipTransferRequest(to: target, author: author, at: .now())) {
                 respond(Self.response(accepting: $0))
@@ -249,7 +243,7 @@ package struct AdminHandler: Sendable {
         case .trust, .unusableBackend, .lastBackend, .concurrentChange: 409
         case .unknownBackend, .unknownUpstream, .registration(.unknown), .consumer: 404
         case .registration(.alreadyConfigured), .registration(.alreadyRegistered), .registration(.notGranted): 409
-        case .staleTerm, .member, .tooMany, .unsupportedByMembers: 409
+        case .staleTerm, .member, .tooMany, .unsupportedByMembers, .awaitsUpgrade, .belowLevel: 409
         }
     }
 }

@@ -169,15 +169,6 @@ extension ChangeReview {
         }
     }
 
-    mutating func judgeUngrantedChecks(_ difference: ConfigurationDifference) {
-        guard let raised = difference.raisedLevel, raised.level == .fifth else { return }
-        for upstream in difference.configurations.new.upstreams where upstream.ungrantedCheck != nil {
-            harms.append(
-                "\(raised.feature) needs feature level 5, which stops the check program of \(upstream.name): "
-                    + "add the program to parts[].programs")
-        }
-    }
-
     /// An empty list is also how a route drops an inherited one, so only a further one gets a warning.
     mutating func judgeEmptyAllowLists(_ sources: Versions<[String: String]>) {
         for (name, source) in sources.new where source != sources.old[name] {

@@ -23,9 +23,6 @@ extension ChangeReview {
             let substitutes = others.filter { other in !other.names.contains(where: certificate.covers) }
             judge(Versions([current], [certificate] + substitutes), of: listener, configuration, at: now)
         }
-        if !harms.isEmpty, state.level < StoredCertificate.restoreLevel {
-            warnings.append("below feature level 5, the cluster does not keep the certificate that is replaced")
-        }
     }
 
     mutating func describeOrders(_ configurations: Versions<GatewayConfiguration>) {

@@ -29,7 +29,7 @@ extension ChangeReview {
         judgeRateLimits(configurations.map(\.rateLimits))
         judge(configurations.map(\.clients))
         judgeEmptyAllowLists(difference.states.map(\.sources))
-        judgeUngrantedChecks(difference)
+        if let feature = difference.featureEndingWayBack { warnings.append(Release.wayBackNotice(for: feature)) }
         judgeNewParts(difference.states.map(\.sources.keys).added, configurations.new.partGrants)
         describeChanges(
             of: "the gateway",

@@ -30,11 +30,6 @@ extension ChangeReview {
             let unreported = failures.filter { !harms.contains($0) }
             warnings += unreported
         }
-        guard states.old.level < RemovedBackendSettings.level else { return }
-        for name in names.removed {
-            guard let selected = states.old.selectedBackends[name] else { continue }
-            warnings.append("\(name) has selected \(selected), which a rollback cannot restore below feature level 5")
-        }
     }
 
     private mutating func describe(_ upstream: Versions<Upstream>) {

@@ -13,7 +13,7 @@ package struct ConfigurationDifference: Sendable {
     package var certificates: [String: Versions<[CertificateSummary]>] = [:]
     /// The routes that serve now, and that a route with `everyHost` will displace.
     var displacedRoutes: [DisplacedRoute] = []
-    var raisedLevel: FeatureLevelRequirement?
+    var featureEndingWayBack: String?
     let routes: [RouteChange]
     let upstreams: Versions<[String: Upstream]>
     /// The upstreams that are new or edited.

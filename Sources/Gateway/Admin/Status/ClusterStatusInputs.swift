@@ -90,7 +90,7 @@ package struct ClusterStatusInputs: Sendable {
         let listed = groups.listed
         document.problems = listed.map(ProblemDocument.init(group:))
         document.omittedProblems = groups.count > listed.count ? groups.count - listed.count : nil
-        let older = state.level < .newest ? members(below: .newest) : []
+        let older: [String] = state.level < .newest ? memberReleases.notUpgraded.map(\.description) : []
         document.olderMembers = older.isEmpty ? nil : older
         return document
     }
@@ -396,16 +396,9 @@ package struct ClusterStatusInputs: Sendable {
         return documents.isEmpty ? nil : documents
     }
 
-    /// Returns the members that are not known to support the feature level `level`, each with the reason.
-    package func members(below level: FeatureLevel) -> [String] {
-        let supportedLevels = Dictionary(aliveExtensions.map { ($0.node, $0.report.newestLevel) }) { first, _ in
-            first
-        }
-        return directory.members.compactMap { member in
-            guard let newest = supportedLevels[member.id] else { return "\(member.name) (unreachable)" }
-            if newest >= level.rawValue { return nil }
-            return "\(member.name) (version \(lastReports[member.id]?.report.version ?? "unknown"), level \(newest))"
-        }
+    private var memberReleases: MemberReleases {
+        let running: [(NodeID, String?)] = aliveReports.map { alive in (alive.node, alive.report.version) }
+        return MemberReleases(directory, state, running: Dictionary(uniqueKeysWithValues: running))
     }
 }
 

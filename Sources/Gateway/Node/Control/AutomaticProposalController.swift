@@ -18,7 +18,7 @@ import VirtualIP
 /// lost proposal is retried and an applied one is not.
 final class AutomaticProposalController {
     private enum Kind: Int, CaseIterable, Sendable {
-        case member, leader, virtualAddresses, level, seed, forget, expire, ticketKey, stickySecret, names, issuerKeys
+        case member, leader, virtualAddresses, seed, forget, expire, ticketKey, stickySecret, names, issuerKeys
         case backendSelection, kubernetes
     }
 
@@ -124,8 +124,7 @@ final class AutomaticProposalController {
         case .member: return describeMember(view)
         case .leader: return isLeader ? leaderElectedCommand(view) : nil
         case .virtualAddresses: return addressHolderCommand(view)
-        case .level: return raiseLevelCommand(view.state, isLeader: isLeader)
-        case .seed: return isLeader && isSeedDue(view.state) ? context.seed?.command : nil
+        case .seed: return seedCommand(view, isLeader: isLeader)
         case .expire: return isLeader ? expireRegistrations() : nil
         case .ticketKey: return isLeader ? rotateTicketKeysCommand(view) : nil
         case .stickySecret: return isLeader && view.state.lacksStickySecret ? .newStickySecret(at: .now()) : nil
@@ -159,39 +158,31 @@ final class AutomaticProposalController {
         .map(ClusterStateCommand.virtualAddressesMoved)
     }
 
-    private func isSeedDue(_ state: ClusterState) -> Bool {
-        state.configuration == nil && context.seed?.unsafeSetting == nil && !state.lacksStickySecret
-            && (context.seed?.requiredLevel?.level ?? .released) <= state.level
-    }
-
-    /// Returns the command that raises the cluster's feature level, if its first configuration needs a higher one.
-    /// Reports a problem instead if it is unsafe, or a member is too old.
-    /// Later configurations raise the level when they are applied.
-    private func raiseLevelCommand(_ state: ClusterState, isLeader: Bool) -> ClusterStateCommand? {
-        let subject = "first configuration"
-        if isLeader, state.configuration == nil, let seed = context.seed, let problem = seed.unsafeSetting {
+    /// Returns the command that applies the first configuration. Reports a problem instead if that is unsafe, or if a
+    /// member cannot read it.
+    private func seedCommand(_ view: ClusterStateView, isLeader: Bool) -> ClusterStateCommand? {
+        let subject: String = "first configuration"
+        guard isLeader, view.state.configuration == nil, let seed = context.seed else {
+            dataPlane.reportExtension.resolveProblem(subject)
+            return nil
+        }
+        if let problem = seed.unsafeSetting {
             dataPlane.reportExtension.recordProblem(
                 subject, .outage, summary: "cannot apply \(seed.path): line \(problem.line): \(problem.message)",
                 effect: "clients get no response; \(problem.hint)", command: "gwnode config apply \(seed.path)")
             return nil
         }
-        guard isLeader, state.configuration == nil, let seed = context.seed, let need = seed.requiredLevel,
-            state.level < need.level
-        else {
-            dataPlane.reportExtension.resolveProblem(subject)
-            return nil
-        }
-        let outdatedMembers = status.sources(of: context.view.current, isStale: true).members(below: need.level)
-        guard outdatedMembers.isEmpty else {
+        let gate: LevelGate = LevelGate(view.state, view.memberReleases(node), sensitiveSettings: [])
+        let admission: LevelGate.Admission = gate.admit(seed.command, needing: seed.levelRequirement)
+        if case .refuse(let refusal) = admission {
             dataPlane.reportExtension.recordProblem(
-                subject, .outage,
-                summary:
-                    "cannot apply \(seed.path): \(StateCommandRefusal.unsupportedByMembers(need, outdatedMembers))",
-                effect: "clients get no response")
+                subject, .outage, summary: "cannot apply \(seed.path): \(refusal)", effect: "clients get no response")
             return nil
         }
         dataPlane.reportExtension.resolveProblem(subject)
-        return .raiseLevel(need.level, author: seed.path, at: .now())
+        // `LevelController` raises the level of a cluster without a configuration.
+        guard case .propose(let command) = admission, !view.state.lacksStickySecret else { return nil }
+        return command
     }
 
     private func updateRegistrationLeases(_ view: ClusterStateView, at now: Instant) {

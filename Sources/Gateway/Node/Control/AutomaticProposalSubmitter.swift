@@ -18,11 +18,16 @@ final class AutomaticProposalSubmitter: Sendable {
     private static let problemLifetime = Nanoseconds.seconds(60)
 
     private let raft: RaftNode<GatewayRaftApplication>
+    private let view: SharedClusterStateView
     private let reportExtension: LocalNodeReportExtension
     private let problemExpiry = Lock<Instant?>(nil)
 
-    init(_ raft: RaftNode<GatewayRaftApplication>, _ reportExtension: LocalNodeReportExtension) {
+    init(
+        _ raft: RaftNode<GatewayRaftApplication>, _ view: SharedClusterStateView,
+        _ reportExtension: LocalNodeReportExtension
+    ) {
         self.raft = raft
+        self.view = view
         self.reportExtension = reportExtension
     }
 
@@ -34,6 +39,8 @@ final class AutomaticProposalSubmitter: Sendable {
     fileprivate func submit(
         _ command: ClusterStateCommand, timeout: Nanoseconds, done: @escaping @Sendable (StateCommandOutcome?) -> Void
     ) {
+        // Its proposer repeats a command that has to wait for the level.
+        guard command.canBeStored(at: view.current?.state.level ?? .released) else { return done(nil) }
         raft.propose(command.encoded(), timeout: timeout) { [self] result in
             if case .failure(.beyondLimit(let error)) = result { report(error, in: command) }
             done(try? result.get())
@@ -88,6 +95,10 @@ final class InFlightProposals<Key: Hashable & Sendable>: Sendable {
 }
 
 extension ClusterStateCommand {
+    fileprivate func canBeStored(at level: FeatureLevel) -> Bool {
+        if case .raiseLevel = self { true } else { requiredLevel <= level }
+    }
+
     fileprivate var subject: String {
         switch self {
         case .applyConfiguration, .applyFiles: "the gateway file"

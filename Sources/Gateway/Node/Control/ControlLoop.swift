@@ -53,6 +53,7 @@ final class ControlLoop {
     private let access: AdminAccessController
     private var burst: (iterations: Int, lastAt: Instant) = (0, .zero)
     private var lastTiming: LastTimingFile
+    private var levels: LevelController
     private var crashes: CrashMonitor
     private var problems: ProblemController
     private var hostNames: HostNameMonitor
@@ -68,7 +69,7 @@ final class ControlLoop {
         let kubernetes = KubernetesController(node, report, wake: wake)
         let issuerKeys = JWTIssuerKeyController(context.workers.tokenKeys)
         (self.context, self.reporter, self.admin) = (context, reporter, admin)
-        proposer = AutomaticProposalSubmitter(raft, report)
+        proposer = AutomaticProposalSubmitter(raft, view, report)
         proposals = AutomaticProposalController(
             context, reporter, proposer, names: names, kubernetes: kubernetes, issuerKeys: issuerKeys)
         addresses = VirtualIPMemberConflictFilter(node: node, view: view, reportExtension: report) { addresses, ports in
@@ -106,6 +107,7 @@ final class ControlLoop {
         trust = TrustController(context, proposer, encryption)
         plaintext = PlaintextController(NodeAdminServices(context: context, reporter: reporter))
         lastTiming = LastTimingFile(dataDirectory: node.dataDirectory)
+        levels = LevelController(context, proposer)
         crashes = CrashMonitor(context, proposer)
         problems = ProblemController(context, reporter, proposer)
         hostNames = HostNameMonitor(context)
@@ -163,6 +165,7 @@ final class ControlLoop {
         placement.update(ineligible: fitness.succession.eligibility.ineligible, unfit: fitness.unfit)
         let hasLiveChanges: Bool = reporter.updateLive()
         proposals.update()
+        levels.update()
         proposer.update()
         members.update(fitness.succession.eligibility)
         trust.update(members.rosters.adopted)

@@ -159,7 +159,7 @@ package final class DNSController {
     /// Returns the command with which the leader replicates changed DNS answers, or nil if there is nothing to propose
     /// now.
     func nextCommand(_ view: ClusterStateView) -> ClusterStateCommand? {
-        guard role.role == .leader, view.state.level >= .second, let adopted, adopted.revision == view.state.revision
+        guard role.role == .leader, let adopted, adopted.revision == view.state.revision
         else { return nil }
         let current = Inputs(
             replicated: view.state.resolvedBackends, local: local, prefersLocal: false, revision: view.state.revision)

@@ -139,7 +139,8 @@ package final class DataPlaneController {
         workers.adopt(served.signOuts)
         let levelOfMembers: FeatureLevel = view.levelOfMembers()
         workers.admissions.adopt(levelOfMembers)
-        loader.adopt(levelOfMembers: levelOfMembers)
+        loader.adopt(
+            isUpgrading: view.state.level < .newest && !view.memberReleases(node).members(before: .current).isEmpty)
         encryption.update(view, derivesKeys: secrets.derivesKeys)
         if view.raft.hasQuorum { quorumDeadline = .zero }
         if Instant.now() < quorumDeadline { return }

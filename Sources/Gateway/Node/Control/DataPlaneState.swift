@@ -315,7 +315,7 @@ package final class DataPlaneState: Sendable {
             state.revision == view.state.revision
                 ? state.failover.replacements(in: view.state, isLeader: view.raft.role == .leader) : []
         }
-        guard !replacements.isEmpty, view.state.level >= .third else { return nil }
+        guard !replacements.isEmpty else { return nil }
         return .selectBackend(
             .automatic(Array(replacements.prefix(BackendSelectionChange.maxReplacements)), at: .now()))
     }

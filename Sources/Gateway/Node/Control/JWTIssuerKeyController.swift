@@ -48,7 +48,6 @@ package final class JWTIssuerKeyController {
     /// Returns the command with which the leader replicates newly fetched public keys of token issuers, or nil if there
     /// is nothing to propose.
     func command(_ state: ClusterState) -> ClusterStateCommand? {
-        guard state.level >= .second else { return nil }
         let fetched = fetcher.fetched(since: state.issuerKeys)
         return state.issuerKeys.nextChange(to: fetched, at: .now()).map { .changeIssuerKeys($0) }
     }

@@ -108,7 +108,7 @@ package final class KubernetesController {
 
     /// Returns the command with which the leader replicates changed endpoints, or nil if there is nothing to propose now.
     func nextCommand(_ view: ClusterStateView) -> ClusterStateCommand? {
-        guard let pendingChange, view.state.level >= .third, adopted?.revision == view.state.revision,
+        guard let pendingChange, adopted?.revision == view.state.revision,
             view.state.kubernetesEndpoints == replicated, nextProposal <= .now()
         else { return nil }
         nextProposal = .now() + Self.minProposalInterval

@@ -40,7 +40,7 @@ package final class ServedConfigurationLoader {
 
     var isSaveDue: Bool { Instant.now() >= nextSave }
 
-    package func adopt(levelOfMembers level: FeatureLevel) { unsafeSettings.adopt(levelOfMembers: level) }
+    package func adopt(isUpgrading: Bool) { unsafeSettings.adopt(isUpgrading: isUpgrading) }
 
     /// Returns the configuration to serve if it has changed. Its revision is nil if it is the last known one.
     package func update(_ state: ClusterState, isAwaited: Bool = false) -> (

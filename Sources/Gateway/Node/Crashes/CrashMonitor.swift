@@ -47,7 +47,7 @@ struct CrashMonitor {
     }
 
     private mutating func proposeMissingEvents() {
-        guard let view = context.view.current, view.raft.hasQuorum, view.state.level >= NodeCrash.level else { return }
+        guard let view = context.view.current, view.raft.hasQuorum else { return }
         missingEvents.removeAll(where: view.state.journal.contains)
         for crash in missingEvents {
             submitter.propose(.recordCrash(crash), timeout: Self.interval) {}

@@ -26,8 +26,8 @@ package struct UnsafeSettingReporter {
     }
 
     /// A rolling upgrade waits for a healthy cluster, and a correction may need keys that older members cannot read.
-    package mutating func adopt(levelOfMembers level: FeatureLevel) {
-        let due: ClusterProblem.Severity = level < UnsafeSetting.level ? .warning : .degraded
+    package mutating func adopt(isUpgrading: Bool) {
+        let due: ClusterProblem.Severity = isUpgrading ? .warning : .degraded
         guard due != severity else { return }
         severity = due
         publish()

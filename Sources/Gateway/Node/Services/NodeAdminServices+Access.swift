@@ -15,13 +15,8 @@ extension NodeAdminServices {
     func isRemoved(_ member: NodeID) -> Bool { MemberDirectory(of: view.current, node).removed.contains(member) }
 
     func changeAdminToken(_ change: AdminTokenChange, _ completion: @escaping AdminCompletion<Void>) {
-        // The feature level must not rise for a change that cannot succeed.
-        if case .revoke(let name) = change.change, view.current?.state.level ?? .released < .third {
-            return completion(.failure(.refused(.adminToken(.unknown(name)))))
-        }
-        let requiredLevel = FeatureLevelRequirement(level: .third, feature: "a named token")
         retryingConflicts(completion) { completion in
-            commit(.changeAdminToken(change), needing: requiredLevel, by: change.author) { result in
+            commit(.changeAdminToken(change)) { result in
                 guard case .failure(.refused(.tooMany)) = result else { return completion(result) }
                 revokeExpiredToken(by: change.author) { revocation in
                     // Reporting a conflict repeats the creation.
@@ -61,11 +56,11 @@ extension NodeAdminServices {
     }
 
     func changeTrust(_ change: TrustChange, _ completion: @escaping AdminCompletion<Void>) {
-        guard change.action == .startRotation else { return proposeTrust(change, completion) }
+        guard change.action == .startRotation else { return commit(.changeTrust(change), completion) }
         // The key of the new CA will be sealed, so the cluster needs an encryption key first.
         introduceFirstKey(by: change.author) { result in
             switch result {
-            case .success: proposeTrust(change, completion)
+            case .success: commit(.changeTrust(change), completion)
             case .failure(let error): completion(.failure(error))
             }
         }
@@ -75,7 +70,7 @@ extension NodeAdminServices {
         uses: Int, lifetimeSeconds: Int, author: String,
         _ completion: @escaping AdminCompletion<NewJoinTokenDocument>
     ) {
-        // Checking this first spares a cluster that was set up by hand a feature level that it has no use for. A node
+        // Checking this first spares a cluster that was set up by hand an encryption key that it has no use for. A node
         // that has just joined lists no peers, and may not have applied the CA yet.
         guard node.peers.isEmpty || view.current?.raft.hasQuorum != true || view.current?.state.trust.authority != nil
         else {
@@ -89,19 +84,10 @@ extension NodeAdminServices {
                         token, sealedWith: key, uses: uses, lifetimeSeconds: lifetimeSeconds, at: .now())
                 else { throw .unavailable("cannot encrypt the token") }
                 let document = NewJoinTokenDocument(token, record, address: node.localPeer.map { "\($0.raft)" } ?? "")
-                proposeTrust(TrustChange(.createToken(record), author: author, at: .now())) {
+                commit(.changeTrust(TrustChange(.createToken(record), author: author, at: .now()))) {
                     completion($0.map { document })
                 }
             } catch { completion(.failure(error)) }
         }
-    }
-
-    private func proposeTrust(_ change: TrustChange, _ completion: @escaping AdminCompletion<Void>) {
-        if case .revokeToken(let id) = change.action,
-            view.current?.state.level ?? .released < TrustChange.requirement.level
-        {
-            return completion(.failure(.refused(.trust(.unknownToken(id)))))
-        }
-        commit(.changeTrust(change), needing: TrustChange.requirement, by: change.author, completion)
     }
 }

@@ -72,8 +72,8 @@ extension NodeAdminServices {
         _ completion: @escaping AdminCompletion<ConfigurationRevision?>
     ) {
         if proposal.upload.options.request?.isAbandoned == true { return completion(.failure(.abandoned)) }
-        let (command, needs) = proposal.command(at: .now())
-        propose(conditional(command, on: precondition), needing: needs, by: proposal.upload.author) { result in
+        let command: ClusterStateCommand = conditional(proposal.command(at: .now()), on: precondition)
+        propose(command, needing: proposal.levelRequirement, by: proposal.upload.author) { result in
             completion(
                 result.flatMap { outcome in
                     switch outcome {

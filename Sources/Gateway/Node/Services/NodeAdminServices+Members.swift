@@ -45,12 +45,12 @@ extension NodeAdminServices {
             }
         let precondition = current.map { view in CommandPrecondition(membersOf: view.state) }
         let command = conditional(.changeMember(change), on: reliesOnOthers ? precondition : nil)
-        var needs: [FeatureLevelRequirement?] = [change.request.levelRequirement]
+        var requirement: FeatureLevelRequirement?
         if case .add = change.request, let trust = current?.state.trust {
             if trust.rotation != nil { return completion(.failure(.refused(.trust(.rotationInProgress)))) }
-            if trust.authority != nil { needs.append(ClusterTrust.announcementRequirement) }
+            if trust.authority != nil { requirement = ClusterTrust.announcementRequirement }
         }
-        propose(command, needing: needs, by: change.author) {
+        propose(command, needing: requirement, by: change.author) {
             completion($0.failingIfRefused.map { _ in })
         }
     }

@@ -9,7 +9,6 @@ import TLS
 
 /// The node that receives a secret or a private key seals it, so the plain text never reaches the Raft log.
 extension NodeAdminServices {
-    private static let levelRequirement = FeatureLevelRequirement(level: .third, feature: "storing sealed values")
     /// Whether a passphrase is being turned into a key. That takes much memory, so only one backup does it at a time.
     private static let isExporting = Atomic(false)
     private static let keySaveTimeout = Nanoseconds.seconds(5)
@@ -41,13 +40,11 @@ extension NodeAdminServices {
             case .renewCertificate(let name):
                 let term: Term = max(state.leader?.term ?? .zero, state.certificates.term)
                 let change = ACMEStateChange(.requestRenewal(name: name), term: term, at: .now())
-                let level = FeatureLevelRequirement(level: change.change.requiredLevel, feature: "certificates renew")
-                commit(.changeCertificates(change), needing: level, by: author, done)
+                commit(.changeCertificates(change), done)
             }
         }
     }
 
-    /// Unknown names are refused here, because older nodes could not read a command that is refused only when applied.
     private func refusal(of edit: SecretEdit, _ state: ClusterState) -> SecretChangeRefusal? {
         switch edit {
         case .setSecret(let name, let value):
@@ -116,8 +113,7 @@ extension NodeAdminServices {
         }
     }
 
-    /// Completes with the key for sealing new values. If necessary, this first raises the feature level to 3 and creates
-    /// the cluster's first key.
+    /// Completes with the key for sealing new values. If necessary, this creates the cluster's first key.
     func withEncryptionKey(by author: String, _ completion: @escaping AdminCompletion<SealingKey>) {
         if let key = dataPlane.keyring.current { return completion(.success(key)) }
         introduceFirstKey(by: author) { result in
@@ -128,26 +124,14 @@ extension NodeAdminServices {
 
     /// Gives the cluster an encryption key unless it has one, without waiting for the other nodes to get it.
     func introduceFirstKey(by author: String, _ completion: @escaping AdminCompletion<Void>) {
-        raiseLevel(by: author, orFail: completion) { state in
+        withCurrentState(orFail: completion) { state in
             guard state.encryptionKeyID == nil, state.secrets.nextKeyID == nil else { return completion(.success(())) }
             introduceKey(reusesMainKey: true, by: author) { completion($0.map { _ in }) }
         }
     }
 
     func rotateEncryptionKey(by author: String, _ completion: @escaping AdminCompletion<UInt64>) {
-        raiseLevel(by: author, orFail: completion) { _ in introduceKey(reusesMainKey: false, by: author, completion) }
-    }
-
-    /// Raises the feature level, and then calls `body` on the control thread with the current state.
-    private func raiseLevel<Value>(
-        by author: String, orFail completion: @escaping AdminCompletion<Value>,
-        _ body: @escaping @Sendable (ClusterState) -> Void
-    ) {
-        let command = ClusterStateCommand.raiseLevel(Self.levelRequirement.level, author: author, at: .now())
-        propose(command, needing: [Self.levelRequirement], by: author) { result in
-            if case .failure(let failure) = result { return completion(.failure(failure)) }
-            withCurrentState(orFail: completion, body)
-        }
+        withCurrentState(orFail: completion) { _ in introduceKey(reusesMainKey: false, by: author, completion) }
     }
 
     /// Saves a key on this node, and announces it so that the others fetch it. Runs on the control thread, which is the

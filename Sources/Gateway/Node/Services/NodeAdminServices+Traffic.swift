@@ -9,15 +9,10 @@ import State
 /// The changes to backends, consumers and the cache. Each node puts one into effect when it applies the log entry.
 extension NodeAdminServices {
     func setMode(_ change: BackendModeChange, _ completion: @escaping AdminCompletion<Void>) {
-        let level: FeatureLevel = view.current?.state.level ?? .released
-        // Older nodes could not read the command, and the cluster cannot have such a backend yet.
-        guard change.backend.address.requiredLevel <= level else {
-            return completion(.failure(.refused(.unknownBackend(change.backend))))
-        }
         var change: BackendModeChange = change
         let isIdle: Bool =
             context.dataPlane.configuration?.zeroWeightUpstreams.contains(change.backend.upstream) == true
-        if level < .fifth || isIdle { change.sparesLastBackend = false }
+        if isIdle { change.sparesLastBackend = false }
         commit(.setBackendMode(change), completion)
     }
 
@@ -66,12 +61,7 @@ extension NodeAdminServices {
     }
 
     func changeConsumer(_ change: APIConsumerChange, _ completion: @escaping AdminCompletion<Void>) {
-        let (consumers, limit) = (view.current?.state.consumers.entries, APIConsumers.Limit.consumers(at: .second))
-        var requiredLevel = FeatureLevelRequirement(level: .second, feature: "a consumer")
-        if case .put = change.change, let consumers, consumers.count >= limit, consumers[change.name] == nil {
-            requiredLevel = FeatureLevelRequirement(level: .third, feature: "having more than \(limit) consumers")
-        }
-        commit(.changeConsumer(change), needing: requiredLevel, by: change.author, completion)
+        commit(.changeConsumer(change), completion)
     }
 
     func signOut(_ change: SignOutChange, _ completion: @escaping AdminCompletion<Void>) {
@@ -79,13 +69,11 @@ extension NodeAdminServices {
         guard providers.contains(where: { $0.name == change.provider && $0.oidc != nil }) else {
             return completion(.failure(.refused(.consumer(.unknownSignInProvider(change.provider)))))
         }
-        let requiredLevel = FeatureLevelRequirement(level: .third, feature: "a sign-out")
-        commit(.signOut(change), needing: requiredLevel, by: change.author, completion)
+        commit(.signOut(change), completion)
     }
 
     func importConsumers(_ change: APIConsumerImport, _ completion: @escaping AdminCompletion<Void>) {
-        let requiredLevel = FeatureLevelRequirement(level: .third, feature: "an import of consumers")
-        commit(.importConsumers(change), needing: requiredLevel, by: change.author, completion)
+        commit(.importConsumers(change), completion)
     }
 
     func usage(of consumer: String, in quota: RateLimit) -> QuotaUsage {
@@ -95,28 +83,20 @@ extension NodeAdminServices {
             resetsAt: QuotaPeriod(quota.rate?.reset ?? .daily, at: time).end)
     }
 
-    /// Counts are not in the Raft log, so only the feature level is committed.
+    /// Counts are not in the Raft log, so this only makes sure that there is a quorum to tell.
     func reset(
         _ quota: RateLimit, of consumer: String, by author: String, _ completion: @escaping AdminCompletion<Void>
     ) {
-        let requiredLevel = FeatureLevelRequirement(level: .fourth, feature: "a reset of a quota")
-        commit(.raiseLevel(.fourth, author: author, at: .now()), needing: requiredLevel, by: author) { result in
-            guard case .success = result else { return completion(result) }
-            // This is the consensus thread, which must not wait for a worker that holds the limiter's lock.
-            context.complete(completion) {
-                context.limits.limiter.reset(quota, of: consumer, at: .now(), .now())
-                Log.info(
-                    "limits: \(author) has reset the quota \(quota.name) of \(quoted(consumer))",
-                    [.event("quota-reset")])
-                return result
-            }
+        withCurrentState(orFail: completion) { state in
+            guard state.level >= .fourth else { return completion(.failure(.refused(.belowLevel))) }
+            context.limits.limiter.reset(quota, of: consumer, at: .now(), .now())
+            Log.info(
+                "limits: \(author) has reset the quota \(quota.name) of \(quoted(consumer))", [.event("quota-reset")])
+            completion(.success(()))
         }
     }
 
     func purgeCache(_ change: CachePurgeChange, _ completion: @escaping AdminCompletion<Void>) {
-        let level = change.purge.requiredLevel
-        let requiredLevel = FeatureLevelRequirement(
-            level: level, feature: level > .second ? "an exact purge" : "a purge")
-        commit(.purgeCache(change), needing: requiredLevel, by: change.author, completion)
+        commit(.purgeCache(change), completion)
     }
 }

@@ -156,7 +156,7 @@ struct NodeAdminServices: AdminServices {
     }
 
     func changeKey(_ change: KeyValueChange, _ completion: @escaping AdminCompletion<KeyValueRevision?>) {
-        propose(.key(change)) { result in
+        submit(.key(change)) { result in
             completion(result.failingIfRefused.map { if case .keyChanged(let revision) = $0 { revision } else { nil } })
         }
     }
@@ -169,12 +169,8 @@ struct NodeAdminServices: AdminServices {
 
     func flush() { raft.flushProposals() }
 
-    /// Leaves out the precondition while older nodes may have to read the command.
     func conditional(_ command: ClusterStateCommand, on precondition: CommandPrecondition?) -> ClusterStateCommand {
-        guard let precondition, view.current?.state.level ?? .released >= CommandPrecondition.level else {
-            return command
-        }
-        return .conditional(command, on: precondition)
+        precondition.map { precondition in .conditional(command, on: precondition) } ?? command
     }
 
     /// Repeats `attempt`, and with it its checks, while other changes come between those checks and its command.
@@ -197,44 +193,12 @@ struct NodeAdminServices: AdminServices {
         propose(command) { completion($0.failingIfRefused.map { _ in }) }
     }
 
-    func commit(
-        _ command: ClusterStateCommand, needing level: FeatureLevelRequirement, by author: String,
-        _ completion: @escaping AdminCompletion<Void>
-    ) {
-        propose(command, needing: [level], by: author) { completion($0.failingIfRefused.map { _ in }) }
-    }
-
-    /// Proposes `command`, after first raising the cluster's feature level to the highest of `needs` if necessary.
-    func propose(
-        _ command: ClusterStateCommand, needing needs: [FeatureLevelRequirement?], by author: String,
-        _ completion: @escaping AdminCompletion<StateCommandOutcome>
-    ) {
-        let highest = needs.compactMap(\.self).max { $0.level < $1.level }
-        let view = view.current
-        guard let requiredLevel = highest, view?.state.level ?? .released < requiredLevel.level else {
-            return propose(command, completion)
-        }
-        // The feature level can never be lowered, so do not raise it for a command that would be rejected anyway.
-        do throws(BinaryDecodingError) { try raft.validate(command.encoded()) } catch {
-            return completion(.failure(.refused(.beyondLimit(error))))
-        }
-        let outdatedMembers = reporter.sources(of: view, isStale: true).members(below: requiredLevel.level)
-        guard outdatedMembers.isEmpty else {
-            return completion(.failure(.refused(.unsupportedByMembers(requiredLevel, outdatedMembers))))
-        }
-        propose(.raiseLevel(requiredLevel.level, author: author, at: .now())) { result in
-            switch result {
-            case .success(.refused), .failure: completion(result)
-            case .success: propose(command, completion)
-            }
-        }
-    }
-
     func propose(_ command: ClusterStateCommand, _ completion: @escaping AdminCompletion<StateCommandOutcome>) {
-        propose(.cluster(command), completion)
+        propose(command, needing: nil, by: node.node.name, completion)
     }
 
-    private func propose(
+    /// Appends a change that the cluster's feature level can store.
+    func submit(
         _ change: ReplicatedState.Change, _ completion: @escaping AdminCompletion<StateCommandOutcome>
     ) {
         // Writes to the key-value store are batched until the admin thread ends its event loop iteration. Other changes

@@ -45,7 +45,8 @@ final class PlaintextController {
 
     func update() {
         guard !isFinished, let view = services.view.current else { return }
-        guard let remedy = PlaintextRemedy(view.state.trust, isNewCluster: isNewCluster, members: members(view)) else {
+        guard let remedy = PlaintextRemedy(view.state.trust, isNewCluster: isNewCluster, view.memberReleases(node))
+        else {
             isFinished = true
             if isNewCluster { files.unmarkAsNewCluster() }
             return resolveProblem()
@@ -58,16 +59,6 @@ final class PlaintextController {
             startRotation(at: now)
         }
         report(remedy)
-    }
-
-    private func members(_ view: ClusterStateView) -> [PlaintextRemedy.Member] {
-        MemberDirectory(of: view, node).members.filter { member in member.transition != .leaving }.map { member in
-            let isLocal: Bool = member.id == node.node.id
-            return PlaintextRemedy.Member(
-                name: member.name, isConnected: isLocal || view.connected.contains(member.id),
-                newestLevel: isLocal
-                    ? FeatureLevel.newest.rawValue : view.lastReports[member.id]?.reportExtension.newestLevel)
-        }
     }
 
     /// The leader acts for the cluster. If its node file allows plaintext and this one does not, this node acts.

@@ -19,6 +19,9 @@ package final class UpgradePredecessorProcess: Sendable {
     private let receivedOffer: Lock<UpgradeOffer?> = Lock(nil)
     let preflight = UpgradePreflight()
 
+    /// Whether the old process raises the feature level by itself, so that taking over changes nothing about that.
+    package var raisesLevel: Bool { preflight.raisesLevel }
+
     var channel: DescriptorChannel? { openChannel.withLock { $0 } }
 
     /// Detaches from the parent process and connects through standard input to the old process that this one replaces

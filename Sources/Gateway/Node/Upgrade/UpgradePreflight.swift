@@ -18,7 +18,14 @@ struct UpgradePreflight {
     /// The variable with which the old process, in the same way, announces `UpgradeMessage.cutoffChannel`.
     private static let cutoffsVariable = "GWNODE_CUTOFFS_AWAITED_BY"
 
-    static var environment: [String] { [variable, tlsVariable, cutoffsVariable].map { "\($0)=\(getpid())" } }
+    /// The variable with which the old process, in the same way, says that it raises the feature level by itself.
+    private static let levelVariable: String = "GWNODE_LEVEL_RAISED_BY"
+
+    static var environment: [String] {
+        [variable, tlsVariable, cutoffsVariable, levelVariable].map { "\($0)=\(getpid())" }
+    }
+
+    let raisesLevel: Bool = Self.isSetByParent(Self.levelVariable)
 
     let areTLSConnectionsOffered = Self.isSetByParent(Self.tlsVariable)
 

@@ -23,7 +23,7 @@ extension ReplicatedACMEState {
         // Leaders never propose such a change. Refusing it keeps every snapshot readable.
         let required: FeatureLevel = change.change.requiredLevel
         if level < required, required >= .third {
-            return .refused(.unsupportedByMembers(FeatureLevelRequirement(level: required, feature: "acme"), []))
+            return .refused(.belowLevel)
         }
         var next = self
         next.term = change.term

@@ -31,11 +31,11 @@ extension ClusterStateCommand {
             .second
         case .changeCertificates(let change): change.change.requiredLevel
         case .purgeCache(let change): change.purge.requiredLevel
-        case .changeMember(let change): change.request.levelRequirement?.level ?? .released
-        case .changeTrust: TrustChange.requirement.level
-        case .applyConfiguration(let change): change.levelRequirement?.level ?? .released
+        case .changeMember(let change): change.request.requiredLevel
+        case .changeTrust: TrustChange.level
+        case .applyConfiguration(let change): change.requiredLevel
         case .applyFiles(let change) where change.restoredRevision != nil: RemovedBackendSettings.level
-        case .applyFiles(let change): max(.third, change.main?.levelRequirement?.level ?? .third)
+        case .applyFiles(let change): max(.third, change.main?.requiredLevel ?? .third)
         case .selectBackend: .third
         case .setBackendMode(let change): change.sparesLastBackend ? .fifth : change.backend.address.requiredLevel
         case .reportHealth(let report): report.changes.lazy.map(\.backend.address.requiredLevel).max() ?? .released

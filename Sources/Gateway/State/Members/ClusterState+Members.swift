@@ -6,8 +6,8 @@ import Raft
 /// the current Raft membership run on the proposing node, in `MemberDirectory.refusal`.
 extension ClusterState {
     mutating func apply(_ change: MemberChangeCommand) -> StateCommandOutcome {
-        if let requirement = change.request.levelRequirement, level < requirement.level {
-            return .refused(.unsupportedByMembers(requirement, []))
+        guard level >= change.request.requiredLevel else {
+            return .refused(.belowLevel)
         }
         return switch change.request {
         case .add(let record, let votes): add(record, as: votes ? .voter : .learner, change)

@@ -29,13 +29,11 @@ package struct MemberChangeCommand: Equatable, Sendable {
         case drainWithoutTimeout(NodeID)
         case undrain(NodeID)
 
-        /// The feature level that this request needs, or nil if level 1 suffices.
-        package var levelRequirement: FeatureLevelRequirement? {
+        /// The lowest feature level whose format can represent the request.
+        var requiredLevel: FeatureLevel {
             switch self {
-            case .drainWithoutTimeout:
-                FeatureLevelRequirement(level: .fourth, feature: "a drain that lets connections finish")
-            case .demote: FeatureLevelRequirement(level: .fourth, feature: "`members demote`")
-            case .add, .promote, .remove, .drain, .undrain: nil
+            case .drainWithoutTimeout, .demote: .fourth
+            case .add, .promote, .remove, .drain, .undrain: .released
             }
         }
     }

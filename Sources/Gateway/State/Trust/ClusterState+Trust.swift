@@ -11,7 +11,7 @@ extension ClusterState {
 
     mutating func apply(_ change: TrustChange) -> StateCommandOutcome {
         // The level is raised before such a change is proposed. Checking it here keeps every snapshot readable.
-        guard level >= TrustChange.requirement.level else { return .refused(.trust(.noAuthority)) }
+        guard level >= TrustChange.level else { return .refused(.trust(.noAuthority)) }
         switch change.action {
         case .found(let authority, let node, let key):
             guard trust.credentials.isEmpty else { return .unchanged }

@@ -1,4 +1,4 @@
-import Posix
+import Model
 
 /// The next step for a cluster whose nodes should use TLS, but do not yet.
 package enum PlaintextRemedy: Equatable, Sendable {
@@ -11,31 +11,17 @@ package enum PlaintextRemedy: Equatable, Sendable {
     /// The operator chooses the moment, because the nodes publish their keys over the network.
     case askOperator
 
-    package struct Member {
-        let name: String
-        let isConnected: Bool
-        /// The newest feature level that the member has last reported, or nil if it has reported none.
-        let newestLevel: UInt8?
-
-        package init(name: String, isConnected: Bool, newestLevel: UInt8?) {
-            self.name = name
-            self.isConnected = isConnected
-            self.newestLevel = newestLevel
-        }
-    }
-
     /// Returns nil once the cluster has its own CA.
     ///
     /// - Parameter isNewCluster: Whether the cluster was founded or restored with node files that ask for TLS.
-    package init?(_ trust: ClusterTrust, isNewCluster: Bool, members: [Member]) {
+    package init?(_ trust: ClusterTrust, isNewCluster: Bool, _ releases: MemberReleases) {
         guard trust.authority == nil else { return nil }
+        let members: [MemberReleases.Member] = releases.members.filter { member in !member.isLeaving }
         guard isNewCluster else {
-            let levels: [UInt8] = members.map { member in member.newestLevel ?? 0 }
-            let isUpgraded: Bool = levels.allSatisfy { level in level >= FeatureLevel.sixth.rawValue }
-            self = isUpgraded ? .askOperator : .awaitUpgrade
+            self = members.allSatisfy { member in member.release == .current } ? .askOperator : .awaitUpgrade
             return
         }
-        let absent: [String] = members.filter { member in !member.isConnected || member.newestLevel == nil }.map(\.name)
+        let absent: [String] = members.filter { member in !member.isConnected || member.release == nil }.map(\.name)
         self = !absent.isEmpty ? .awaitMembers(absent) : trust.rotation == nil ? .startRotation : .awaitRotation
     }
 }

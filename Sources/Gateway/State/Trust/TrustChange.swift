@@ -24,7 +24,7 @@ package struct TrustChange: Equatable, Sendable {
         case end(AuthorityRotation.Phase)
     }
 
-    package static let requirement = FeatureLevelRequirement(level: .third, feature: "a CA managed by the cluster")
+    package static let level: FeatureLevel = .third
 
     package var action: Action
     package var author: String

@@ -98,7 +98,6 @@ struct DemoCommand: Command {
             guard let status = try? layout.client.status(.stale) else { continue }
             let isHeld = status.virtualAddresses.contains { $0.holder != nil }
             guard isHeld && status.nodes.allSatisfy(\.alive) else { continue }
-            // A new cluster refuses an import until its nodes have agreed on their feature level.
             if (try? DemoTraffic.addConsumers(layout.client)) != nil { return status }
         }
         throw DemoError("the cluster did not come up within \(Self.startTimeout); see the logs in \(layout.directory)")

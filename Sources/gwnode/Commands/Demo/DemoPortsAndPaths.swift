@@ -107,7 +107,6 @@ package struct DemoPortsAndPaths {
             // A protected API, a cached shop, a route and an upstream for each load balancing algorithm, and a default.
             {
                 virtualAddresses: ["\(virtualAddress.ip)"],
-                // The key `ipv6` also starts the cluster at feature level 5, which records problems as events.
                 listeners: [{ name: "web", port: \(virtualAddress.port), ipv6: false }],
 
                 rateLimits: [{ name: "per-consumer", requests: 180, per: "1m", burst: 5, by: "consumer" }],

@@ -170,7 +170,6 @@ struct SnapshotRestoreCommand: Command {
         let voters = node.configuration.peers.map(\.id)
         let isFirstNode = self.token == nil
         let token = try restoreToken(for: voters)
-        let incarnation = ClusterIncarnation(token: token, stateChecksum: archive.checksum, members: voters)
         try node.requireEmptyDirectory()
         try checkCertificate(of: node.configuration)
         if let loss = backup.keyLoss { Terminal.writeNotice("warning: \(loss)") }
@@ -181,6 +180,12 @@ struct SnapshotRestoreCommand: Command {
                     + "are lost, and nodes with older data must never run again. Add --yes to confirm")
         }
         state.resetForRestore(with: voters)
+        if let obstacle = state.raiseLevelForRestore() {
+            Terminal.writeNotice("warning: \(printable("\(obstacle)"))")
+        }
+        // Versions that restore the backup to different levels have different states, and must not form one cluster.
+        let incarnation = ClusterIncarnation(
+            token: "\(token) \(state.cluster.level.rawValue)", stateChecksum: archive.checksum, members: voters)
         let snapshot = RaftSnapshot(
             index: max(archive.index, LogIndex(1)), term: max(archive.term, Term(1)),
             membership: Membership(voters: voters), state: state.encoded())

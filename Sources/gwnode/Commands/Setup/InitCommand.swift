@@ -204,7 +204,6 @@ struct InitCommand: Command {
             switch source {
             case .new(let name, let address, let backends, let policy):
                 cluster = name
-                // The level can rise only while all members run, so a later feature might be refused in an outage.
                 _ = state.apply(.cluster(.raiseLevel(.newest, author: author, at: .now())))
                 _ = state.apply(.cluster(.newStickySecret(at: .now())))
                 try apply(Self.gatewayFile(address, backends, policy))
@@ -213,7 +212,10 @@ struct InitCommand: Command {
                 (cluster, state, backup) = (file.archive.cluster, file.state, file)
                 authority = state.cluster.trust.authority
                 state.resetForRestore(with: [])
-                _ = state.apply(.cluster(.raiseLevel(TrustChange.requirement.level, author: author, at: .now())))
+                if let obstacle = state.raiseLevelForRestore(), state.cluster.level < TrustChange.level {
+                    throw CommandError(
+                        .failure, printable("\(path): \(obstacle); to correct that, use `gwnode snapshot restore`"))
+                }
                 if let source = state.cluster.configuration?.source { gateway = try Self.parse(source) }
                 if let address, gateway?.virtualAddresses.contains(address) != true { try move(to: address) }
             }

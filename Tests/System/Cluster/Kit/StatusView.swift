@@ -46,7 +46,6 @@ struct StatusView: Decodable {
     var quorum: Bool
     var stale: Bool
     var revision: Int
-    var olderMembers: [String]?
     var virtualAddresses: [VirtualAddress]
     var nodes: [Node]
     var upstreams: [Upstream]

@@ -53,7 +53,6 @@ final class TestCluster {
         for index in backends.indices { try startBackend(index) }
         for node in nodes { try start(node.id) }
         try waitUntilServing()
-        try waitUntilFeatureLevelsAreKnown()
     }
 
     deinit {
@@ -141,17 +140,6 @@ final class TestCluster {
         try #require(holder != nil, "somebody serves the virtual address\n\(logs())")
     }
 
-    /// A node refuses changes that need a newer feature level until it knows the level of every member.
-    private func waitUntilFeatureLevelsAreKnown() throws {
-        for node in nodes {
-            let areLevelsKnown = eventually { () -> Bool? in
-                guard let status = status(of: node.id) else { return nil }
-                return status.olderMembers == nil ? true : nil
-            }
-            try #require(areLevelsKnown == true, "gw\(node.id) has heard of all others\n\(logs())")
-        }
-    }
-
     /// Waits until all running nodes agree on a leader and have applied every entry that was committed at the time of
     /// the call. Later writes do not extend the wait.
     func waitUntilCaughtUp() throws {
@@ -188,7 +176,6 @@ final class TestCluster {
     /// Applies a gateway file and waits until all workers route by it. `config apply` alone returns as soon as the
     /// change is committed.
     func applyAndWait(_ text: String) throws {
-        try waitUntilFeatureLevelsAreKnown()
         marker = "mark-\(UInt64.random(in: 0...UInt64.max))"
         let routes = "routes: [{ path: \"/in-force\", respond: { body: \"\(marker)\" } }, "
         let (status, output) = try apply(text: text.replacing("routes: [", with: routes))

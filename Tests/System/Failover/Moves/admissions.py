@@ -118,7 +118,6 @@ def main():
         try:
             cluster.wait_until_well()
             kept_key = add_consumer(cluster, "stayer")
-            check("the cluster has a released feature level", holds=cluster.status(1)["featureLevel"] < 5)
             for event in EVENTS:
                 revoke_after(event, cluster, kept_key)
         except (OSError, CheckError) as failure:

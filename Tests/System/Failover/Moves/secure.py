@@ -22,8 +22,8 @@ KNOWN_SECONDS = 0.2
 GIVE_UP_SECONDS = 2
 # What lost packets may add: a neighbour lookup is repeated after 1 s, and a probe after 0.6 s, 0.6 s, 1.2 s and 2.4 s.
 RETRY_SECONDS = 6
-# The default `pauseTolerance` below feature level 5, for which the next holder waits for a silent machine.
-TOLERANCE_SECONDS = 1
+# The default `pauseTolerance`, for which the next holder waits for a silent machine.
+TOLERANCE_SECONDS = 3
 
 # All these requests take less than the 0.5 s for which a move holds new connections back.
 RESTING = Temper("resting", None, sizes=(1, 200, 4000))

@@ -295,7 +295,7 @@ def check(nodes):
     # A node responds with 503 while it reconnects or waits for the key.
     for call in CALLS_WITH_TLS:
         caller.call(*call, retries=600)
-    # A demotion raises the feature level, for which every member must run. The leader's would move the address.
+    # The demotion of the leader would move the address.
     follower = json.loads(nodes.get(1, "/v1/leader"))["leader"] % 3 + 1
     caller.call("demoteMember", f"/v1/members/{follower}/vote", None, {}, 202, retries=600)
     caller.call("promoteMember", f"/v1/members/{follower}/vote", b"", {}, 202, retries=600)
@@ -303,10 +303,10 @@ def check(nodes):
     need_lost_quorum = {"holdAddresses", "releaseAddresses"}
     # This needs an identity provider, which Tests/System/Operation/Browser/sign_in.py has.
     need_provider = {"signOut"}
-    # These need feature level 5, which Tests/System/Operation/Changes and Tests/Interop/ACME have.
-    need_newest_level = {"restoreCertificate", "renewCertificate"}
+    # These need an older and an ordered certificate, which Tests/System/Operation/Changes and Tests/Interop/ACME have.
+    need_certificates = {"restoreCertificate", "renewCertificate"}
     shown = {name for name, *_, status in CALLS + CALLS_WITH_TLS if status < 300}
     shown |= {"rotateAuthority", "getAuthority", "demoteMember"}
-    forgotten = set(caller.operations) - need_lost_quorum - need_provider - need_newest_level - shown
+    forgotten = set(caller.operations) - need_lost_quorum - need_provider - need_certificates - shown
     assert not forgotten, f"no call shows how {sorted(forgotten)} succeeds"
     print(f"api: {caller.count} calls of {len(caller.operations)} operations are answered as described")

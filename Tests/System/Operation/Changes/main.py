@@ -189,8 +189,7 @@ def main(binary):
     gateway = {
         "listeners": [{"name": "web", "port": web}],
         "routes": [{"host": "shop.test", "path": "/", "respond": {"body": "hello"}}],
-        # This keepAlive raises the feature level to 5.
-        "upstreams": [{"name": "app", "backends": [first, second], "timeouts": {"keepAlive": "0s"}}],
+        "upstreams": [{"name": "app", "backends": [first, second]}],
     }
     with tempfile.TemporaryDirectory() as folder, Cluster(binary, Path(folder)) as cluster:
         cluster.write("gateway.json5", gateway)

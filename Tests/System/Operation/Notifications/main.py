@@ -164,24 +164,6 @@ def lost_quorum(site: Site) -> None:
     check("the heartbeat is back", holds=site.watchdog.heartbeats > heartbeats)
 
 
-def problem_from_before_webhooks(site: Site) -> None:
-    """Webhooks raise the feature level. A problem from before then stays open in the nodes' local histories."""
-    cluster, dead = site.cluster, f"127.0.0.1:{free_ports(1)[0]}"
-    shop = {
-        "routes": [{"path": "/", "upstream": "shop"}],
-        "upstreams": [{"name": "shop", "backends": [site.first.address, dead]}],
-    }
-    cluster.write("gateway.json5", {key: site.gateway[key] for key in ("virtualAddresses", "listeners")} | shop)
-    cluster.check_output("config", "apply", "gateway.json5")
-    wait_for("the problem's event", lambda: "problem started" in cluster.check_output("events", via=[site.leader]))
-    site.apply(**shop)
-    site.chat.expect("started", dead)
-    cluster.kill(*site.standbys)
-    site.chat.expect("started", "no quorum")
-    cluster.start(*site.standbys)
-    site.chat.expect("ended", "no quorum")
-
-
 def dead_server(site: Site) -> None:
     names = [f"site{number}" for number in range(40)]
     site.apply(
@@ -294,7 +276,6 @@ SCENARIOS = {
         dead_standby,
         dead_leader,
         lost_quorum,
-        problem_from_before_webhooks,
         dead_server,
         failed_disks,
         refused_leader,

@@ -27,7 +27,7 @@ struct ChangedCluster {
     mutating func apply(_ files: [String: String], restoring revision: ConfigurationRevision? = nil) throws {
         let proposal = try proposal(files, restoring: revision)
         configuration = proposal.assembled.merged
-        try commit(proposal.command(at: Self.time).command)
+        try commit(proposal.command(at: Self.time))
     }
 
     mutating func rollBack(to revision: ConfigurationRevision) throws {

@@ -24,23 +24,13 @@ import Testing
         #expect(harms.contains { $0.contains("loses /.well-known/keys") } == isHarmful)
     }
 
-    @Test(arguments: [("script", true), ("case", false)])
-    func raisingTheLevelIsHarmfulIfItStopsACheckProgram(reading: String, isHarmful: Bool) throws {
-        let part =
-            "{ upstreams: [{ name: 'db', backends: ['10.0.0.1:80'], health: { type: 'program', name: 'ping' } }] }"
-        var cluster = try ChangedCluster(["main": main()], level: .fourth)
-        let stored = ConfigurationFilesChange(
-            main: nil, parts: [.init(name: "shop", source: part)], backends: [],
-            expectedRevision: cluster.state.revision,
-            author: "eva", message: "", at: ChangedCluster.time)
-        try cluster.commit(.applyFiles(stored))
-        let route = "{ path: '/', upstream: '10.0.0.2:80', pathReadings: ['\(reading)'] }"
-        var upload = ConfigurationUpload(files: ConfigurationFile.stored(["main": main(route)]), author: "eva")
-        upload.base(on: cluster.state)
-        let difference = try ConfigurationProposal(upload, reusing: nil).difference(
-            from: cluster.state, reusing: nil, at: .now())
-        let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
-        #expect(harms.contains { $0.contains("stops the check program of shop/db") } == isHarmful)
+    @Test(arguments: [FeatureLevel.fifth, .sixth])
+    func aNewKeySaysThatItEndsTheWayBack(level: FeatureLevel) throws {
+        let cluster = try ChangedCluster(["main": main()], level: level)
+        let route = "{ path: '/', files: { root: '/srv', sendPHPSources: true } }"
+        let difference = try cluster.difference(["main": main(route)])
+        let warnings = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).warnings
+        #expect(warnings.contains { $0.contains("ends the way back") } == (level == .fifth))
     }
 
     @Test(arguments: [

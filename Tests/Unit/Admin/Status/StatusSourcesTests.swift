@@ -145,8 +145,9 @@ import Testing
                 }
               ],
               "olderMembers" : [
-                "gw1 (version 0.1.0, level 1)",
-                "gw3 (unreachable)"
+                "gw1 (version 0.1.0)",
+                "gw2 (version 0.1.0)",
+                "gw3 (not started yet)"
               ],
               "problems" : [
                 {

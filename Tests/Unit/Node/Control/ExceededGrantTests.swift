@@ -42,7 +42,7 @@ import Testing
         #expect(loader.update(node.state, isAwaited: true)?.configuration.upstreams.first?.health?.probe == .tcp)
         #expect(isReported)
         let proposal = try propose(["main": Self.main(grant: "backends: ['10.1.0.0/16'], programs: ['galera']")])
-        try node.apply(proposal.command(at: WallTime(secondsSince1970: 2)).command)
+        try node.apply(proposal.command(at: WallTime(secondsSince1970: 2)))
         #expect(
             loader.update(node.state, isAwaited: true)?.configuration.upstreams.first?.health?.probe
                 == .program("galera"))

@@ -31,7 +31,7 @@ import Testing
     }
 
     private func store(_ files: [String: String]) throws {
-        try node.apply(propose(ConfigurationFile.stored(files)).command(at: .now()).command)
+        try node.apply(propose(ConfigurationFile.stored(files)).command(at: .now()))
     }
 
     private func judge(_ name: String, _ source: String, isNew: Bool = true) throws -> (added: [String], kept: Int) {
@@ -69,9 +69,9 @@ import Testing
             node.dataPlane.reportExtension.current.problems.all.map { "\($0.subject): \($0.severity)" }.sorted()
         }
         #expect(loader.update(node.state)?.configuration.routes.count == 1)
-        loader.adopt(levelOfMembers: .fifth)
+        loader.adopt(isUpgrading: true)
         #expect(reported == ["unsafe main: warning", "unsafe shop: warning"])
-        loader.adopt(levelOfMembers: .sixth)
+        loader.adopt(isUpgrading: false)
         #expect(reported == ["unsafe main: degraded", "unsafe shop: degraded"])
         try store(["main": Self.main(providers: [])])
         _ = loader.update(node.state, isAwaited: true)

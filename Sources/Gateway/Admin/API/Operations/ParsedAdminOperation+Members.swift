@@ -24,7 +24,7 @@ extension ParsedAdminOperation {
     }
 
     static func drain(_ request: AdminRequest, of node: NodeID) throws(Rejection) -> ParsedAdminOperation {
-        if request.query["wait"] == nil { return .changeMember(.drainWithoutTimeout(node), fallback: .drain(node)) }
+        if request.query["wait"] == nil { return .changeMember(.drainWithoutTimeout(node)) }
         return .changeMember(try isTrue("wait", in: request) ? .drainWithoutTimeout(node) : .drain(node))
     }
 

@@ -39,8 +39,7 @@ package enum ParsedAdminOperation: Sendable {
     case liveDocument
     case stream(EventStreamSubscription)
     case members(AdminServices.Consistency)
-    /// `fallback` replaces a request that needs a feature level which the cluster cannot reach now.
-    case changeMember(MemberChangeCommand.Request, isForced: Bool = false, fallback: MemberChangeCommand.Request? = nil)
+    case changeMember(MemberChangeCommand.Request, isForced: Bool = false)
     case trust(TrustOperation)
     case leader(AdminServices.Consistency)
     case transferLeadership(to: NodeID?)

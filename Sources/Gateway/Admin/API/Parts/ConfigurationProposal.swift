@@ -111,8 +111,7 @@ package struct ConfigurationProposal: Sendable {
         -> ConfigurationDifference
     {
         var next = state
-        let (change, needs) = command(at: time)
-        _ = next.apply(change)
+        _ = next.apply(command(at: time))
         let files = ConfigurationFile.stored(state.sources)
         let current = files.isEmpty ? nil : (try? AssembledConfiguration(files, reusing: served)) ?? served
         var difference = ConfigurationDifference(
@@ -120,26 +119,26 @@ package struct ConfigurationProposal: Sendable {
         let displaced: [DisplacedRoute] = Versions(current?.displacedRoutes ?? [], assembled.displacedRoutes).added
         let labels: Set<String> = displaced.isEmpty ? [] : Set(difference.configurations.old.routes.map(\.label))
         difference.displacedRoutes = displaced.filter { route in labels.contains(route.label) }
-        difference.raisedLevel = needs.compactMap(\.self).filter { $0.level > state.level }.max { $0.level < $1.level }
+        if let levelRequirement, levelRequirement.level > state.level, state.configuration != nil {
+            difference.featureEndingWayBack = levelRequirement.feature
+        }
         return difference
     }
 
-    /// Returns the command for the log, and the feature levels that it needs.
-    package func command(at time: WallTime) -> (command: ClusterStateCommand, needs: [FeatureLevelRequirement?]) {
+    /// A setting in the uploaded files that the previous release cannot read.
+    package var levelRequirement: FeatureLevelRequirement? {
+        files.compactMap(\.loaded.levelRequirement).first { requirement in requirement.level > .ofPreviousRelease }
+    }
+
+    package func command(at time: WallTime) -> ClusterStateCommand {
         let main = files.first { $0.file.name == PartName.main }.map { file, loaded in
             ConfigurationChange(
                 source: file.source, configuration: loaded.value, expectedRevision: upload.expectedRevision,
                 author: upload.author, message: upload.message, at: time)
         }
-        // A required policy can give the routes of an unchanged part more rate limits than older nodes accept.
-        let rereadParts = assembled.parsedFiles.filter { name in !upload.names.contains(name) }
-        let inherited: [FeatureLevelRequirement?] = rereadParts.map { name in
-            assembled.parts[name]?.loaded.levelRequirement
-        }
-        let needs = files.map(\.loaded.levelRequirement) + [main?.levelRequirement] + inherited
         if var main, !upload.involvesParts {
             main.restoredRevision = upload.restoredRevision
-            return (.applyConfiguration(main), needs)
+            return .applyConfiguration(main)
         }
         let owners = main == nil ? upload.files.map(\.name) : [PartName.main] + assembled.parts.keys
         let backends = GatewayConfiguration(listeners: [], routes: [], upstreams: owners.flatMap(assembled.upstreams))
@@ -152,6 +151,6 @@ package struct ConfigurationProposal: Sendable {
             expectedRevision: upload.expectedRevision ?? .none,
             author: upload.author, message: upload.message, at: time)
         change.restoredRevision = upload.restoredRevision
-        return (.applyFiles(change), [FeatureLevelRequirement(level: .third, feature: "a part")] + needs)
+        return .applyFiles(change)
     }
 }

@@ -5,7 +5,7 @@ import TLS
 /// The private key of an ACME account, in clear and sealed.
 ///
 /// The sealed text is the key in PEM, followed by a line that names the external account that it is bound to. PEM
-/// readers skip that line, so releases before 0.2.0 can use the key.
+/// readers skip that line.
 struct ACMEAccountKey {
     private static let label = "external account: "
 

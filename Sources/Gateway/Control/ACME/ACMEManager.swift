@@ -9,7 +9,7 @@ import TLS
 /// each update returns the effects that the caller must perform. Every node runs one, but only the leader's acts.
 package struct ACMEManager {
     enum Limit {
-        /// The number of orders that start at once. Below feature level 3, the state has room for only one.
+        /// The number of orders that start at once.
         static let activeJobs = 16
         /// The age after which an order no longer keeps others from starting.
         static let turn = Nanoseconds.seconds(60)
@@ -20,9 +20,9 @@ package struct ACMEManager {
     private let readExternalKey: (_ path: String) throws(TLSError) -> [UInt8]
     private var wantedNames: [ACMEManagedName] = []
     private var challenges: [ACMEChallenge.Kind] = []
-    /// The names that get certificates, which are as many of `wantedNames` as the feature level allows.
+    /// The names that get certificates, which are as many of `wantedNames` as the state has room for.
     private(set) var names: [String: ACMEManagedName] = [:]
-    private var namesLevel: FeatureLevel?
+    private var hasNewNames: Bool = true
     private var term: Term?
     private var nextScan = Instant.zero
     private var obsoleteNames: [String] = []
@@ -35,8 +35,6 @@ package struct ACMEManager {
     /// The failures that are being recorded in the replicated state.
     private var failures: [String: ACMEStateChange.Change] = [:]
     private var pauses: [String: ACMEPause] = [:]
-    /// The unfinished orders that the replicated state has no room for below feature level 3.
-    private var unreplicatedOrders: [String: ACMEOrderRecord] = [:]
     private(set) var renewalInfo = ACMERenewalInfoPoller()
     private var recordRemover = ACMEDNSRecordRemover()
     /// The DNS settings of names that are no longer configured with any, for the records that they have left behind.
@@ -51,7 +49,7 @@ package struct ACMEManager {
     /// - Parameter challenges: The challenge types that the listeners can respond to, in order of preference.
     package mutating func configure(_ wanted: [ACMEManagedName], challenges: [ACMEChallenge.Kind]) {
         for (name, managed) in names { if let dns = managed.settings.dns { formerDNSSettings[name] = dns } }
-        (wantedNames, self.challenges, namesLevel) = (wanted, challenges, nil)
+        (wantedNames, self.challenges, hasNewNames) = (wanted, challenges, true)
     }
 
     package mutating func complete(_ id: UInt64, with outcome: ACMETask.Outcome) {
@@ -69,7 +67,7 @@ package struct ACMEManager {
             return []
         }
         term = inputs.term
-        if namesLevel != inputs.level { selectNames(inputs) }
+        if hasNewNames { selectNames(inputs) }
         if inputs.now >= nextScan { scan(key, inputs) }
         for name in jobs.keys.sorted() { advanceJob(name, inputs) }
         recordFailures(inputs)
@@ -83,8 +81,7 @@ package struct ACMEManager {
 
     private mutating func stopLeading() {
         (term, jobs, failures, obsoleteNames, nextScan) = (nil, [:], [:], [], .zero)
-        // Another leader may finish these orders and change the accounts.
-        unreplicatedOrders = [:]
+        // Another leader may change the accounts.
         for directory in servers.keys { servers[directory]?.doubtAccount() }
         operations.cancelAll()
         pacer.stopLeading()
@@ -92,21 +89,18 @@ package struct ACMEManager {
         recordRemover.stopLeading()
     }
 
-    private func selectedNames(at level: FeatureLevel) -> ArraySlice<ACMEManagedName> {
-        wantedNames.prefix(ReplicatedACMEState.Limit.names(at: level))
-    }
+    private var selectedNames: ArraySlice<ACMEManagedName> { wantedNames.prefix(GatewayLimits.managedNames) }
 
     private mutating func selectNames(_ inputs: ACMEInputs) {
-        let selected = Dictionary(selectedNames(at: inputs.level).map { ($0.name, $0) }) { first, _ in first }
+        let selected = Dictionary(selectedNames.map { ($0.name, $0) }) { first, _ in first }
         let (directories, withRecords) = (Set(selected.values.map(\.directory)), Set(inputs.state.dnsRecords.values))
         renewalInfo.forget(names.keys.filter { selected[$0] == nil })
-        (names, namesLevel, nextScan) = (selected, inputs.level, .zero)
+        (names, hasNewNames, nextScan) = (selected, false, .zero)
         servers = Dictionary(
             uniqueKeysWithValues: directories.map { [servers] in ($0, servers[$0] ?? ACMEServerState()) })
         let domains = Set(selected.values.map(\.registeredDomain))
         for directory in directories { servers[directory]?.keepDomains(domains) }
         pauses = pauses.filter { selected[$0.key] != nil }
-        unreplicatedOrders = unreplicatedOrders.filter { selected[$0.key] != nil }
         formerDNSSettings = formerDNSSettings.filter { withRecords.contains($0.key) }
     }
 
@@ -117,8 +111,8 @@ package struct ACMEManager {
     private mutating func scan(_ key: SealingKey, _ inputs: ACMEInputs) {
         nextScan = inputs.now + Limit.scanInterval
         pacer.forgetOldOrders(at: inputs.now)
-        let (state, selected) = (inputs.state, selectedNames(at: inputs.level))
-        obsoleteNames = state.obsoleteNames(besides: names.keys, level: inputs.level, at: inputs.wallTime)
+        let (state, selected) = (inputs.state, selectedNames)
+        obsoleteNames = state.obsoleteNames(besides: names.keys, at: inputs.wallTime)
         renewalInfo.schedule(selected, inputs)
         let due = selected.filter { isDue($0, key, inputs) }
         let used = pacer.ordersInLastHour(inputs)
@@ -154,7 +148,7 @@ package struct ACMEManager {
 
     /// Returns the unfinished order that the name can resume.
     private func order(of managed: ACMEManagedName, _ state: ReplicatedACMEState) -> ACMEOrderRecord? {
-        (state.orders[managed.name] ?? unreplicatedOrders[managed.name]).flatMap {
+        state.orders[managed.name].flatMap {
             $0.directory == managed.directory && $0.options == managed.options ? $0 : nil
         }
     }
@@ -210,14 +204,14 @@ package struct ACMEManager {
 
     private mutating func makeRoom(forFailedName hasFailed: Bool, _ inputs: ACMEInputs) -> Bool {
         let active = jobs.values.count { inputs.now < $0.startedAt + Limit.turn }
-        let capacity = inputs.level < .third ? 1 : hasFailed ? Limit.jobs / 2 : Limit.jobs
+        let capacity = hasFailed ? Limit.jobs / 2 : Limit.jobs
         if jobs.count + failures.count < capacity { return active < Limit.activeJobs }
         // An order that the server keeps waiting gives way, and is resumed later.
         let overdue = jobs.filter { _, job in
             guard case .wait = job.run.step else { return false }
             return inputs.now >= job.startedAt + Limit.turn
         }
-        if jobs.count >= capacity, inputs.level < .third || !hasFailed,
+        if jobs.count >= capacity, !hasFailed,
             let name = overdue.min(by: { ($0.value.startedAt, $0.key) < ($1.value.startedAt, $1.key) })?.key
         {
             jobs[name]?.run.abandon(.timedOut)
@@ -346,7 +340,7 @@ package struct ACMEManager {
             guard pacer.ordersInLastHour(inputs) < limit else { throw .tooManyOrders(perHour: limit) }
             (job.orderNumber, job.orderURL) = (pacer.reserve(for: name, inputs), nil)
         }
-        guard inputs.level >= .third, let number = job.orderNumber else { return true }
+        guard let number = job.orderNumber else { return true }
         return try record(.countOrder(number: number), of: name, inputs)
     }
 
@@ -385,7 +379,7 @@ package struct ACMEManager {
             throw tooShort
         }
         guard try record(.issued(name: name, certificate), of: name, inputs) else { return false }
-        (unreplicatedOrders[name], pauses[name]) = (nil, nil)
+        pauses[name] = nil
         servers[job.managed.directory]?.noteSuccess(newDomain: nil)
         operations.effects.append(.issued(name: name))
         if certificate.renewalSeconds <= now { fail(job.managed, tooShort, .name, job, inputs) }
@@ -416,7 +410,7 @@ package struct ACMEManager {
     ) {
         let name = managed.name
         var record = inputs.state.failureRecord(
-            error, of: name, revision: inputs.revision, level: inputs.level, at: inputs.wallTime)
+            error, of: name, revision: inputs.revision, at: inputs.wallTime)
         if case .dueOnArrival = error, let job {
             // Storing the certificate has reset the count.
             record.count = max(record.count, job.earlierFailures &+ 1)
@@ -424,11 +418,6 @@ package struct ACMEManager {
         }
         // An order that keeps failing in another way is given up too, because a new one may fare better.
         let endsOrder = scope != .server && (error.endsOrder || record.count % Self.attemptsPerOrder == 0)
-        if endsOrder {
-            unreplicatedOrders[name] = nil
-        } else if inputs.level < .third, let order = job?.order() {
-            unreplicatedOrders[name] = order
-        }
         failures[name] = .failed(name: name, record, endsOrder: endsOrder)
         pauses[name] = ACMEPause(ACMEBackoff.pause(afterFailures: record.count, error), inputs)
         let domain = managed.newDomain(in: inputs.state)
@@ -483,12 +472,10 @@ package struct ACMEManager {
             )
         }
         if namesOverLimit > 0 {
-            let advice =
-                inputs.level < .third
-                ? "set acme.ordersPerHour, which raises the feature level and this limit" : "use wildcards"
             add(
                 "names", "only the first \(names.count) names get certificates",
-                effect: "the HTTPS clients of \(counted(namesOverLimit, "name")) get no valid certificate; \(advice)")
+                effect:
+                    "the HTTPS clients of \(counted(namesOverLimit, "name")) get no valid certificate; use wildcards")
             problems[problems.count - 1].severity = .degraded
         }
         if let (record, failure) = recordRemover.failures.min(by: { $0.key.value < $1.key.value }) {

@@ -21,7 +21,7 @@ struct ACMEPause {
 /// Enforces the minimum time between two orders for a name, and the maximum number of orders per hour.
 ///
 /// Every node counts the orders that it sees in the replicated state by its monotonic clock, so the limits hold across
-/// a change of leader at any feature level. From level 3 on, the replicated count also survives restarts.
+/// a change of leader. The replicated count also survives restarts.
 struct ACMEOrderPacer {
     private var recentOrders = ACMEOrderWindow()
     private var lastOrders: [String: Instant] = [:]
@@ -40,7 +40,6 @@ struct ACMEOrderPacer {
         for name in inputs.state.orders.changedKeys(since: seen.orders) where !isOwn(name) {
             guard let order = inputs.state.orders[name], order.url != seen.orders[name]?.url else { continue }
             lastOrders[name] = inputs.now
-            if inputs.level < .third { recentOrders.add(atMinute: inputs.now.minutes) }
         }
     }
 
@@ -54,14 +53,14 @@ struct ACMEOrderPacer {
         let replicated = inputs.state.recentOrders
         let unapplied = Int(clamping: max(lastNumber, replicated.total) - replicated.total)
         let byWallClock = replicated.count(atMinute: inputs.wallTime.minutesSince1970) + unapplied
-        return max(recentOrders.count(atMinute: inputs.now.minutes), inputs.level >= .third ? byWallClock : 0)
+        return max(recentOrders.count(atMinute: inputs.now.minutes), byWallClock)
     }
 
     /// Counts an order, and returns its number for `ACMEStateChange.Change.countOrder`.
     mutating func reserve(for name: String, _ inputs: ACMEInputs) -> UInt64 {
         lastOrders[name] = inputs.now
         recentOrders.add(atMinute: inputs.now.minutes)
-        if inputs.level >= .third { lastNumber = max(lastNumber, inputs.state.recentOrders.total) + 1 }
+        lastNumber = max(lastNumber, inputs.state.recentOrders.total) + 1
         return lastNumber
     }
 

@@ -147,7 +147,7 @@ struct ACMERenewalInfoPoller {
             servers[managed.directory]?.failure = nil
             checks[managed.name]?.next = inputs.now + interval
             checks[managed.name]?.suggestion = seconds
-            if inputs.level >= .third { current = (managed, chain, .recording(seconds: seconds)) }
+            current = (managed, chain, .recording(seconds: seconds))
         case .recording: break
         }
     }

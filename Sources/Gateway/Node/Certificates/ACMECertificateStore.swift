@@ -3,28 +3,23 @@ import Posix
 import State
 import TLS
 
-/// Decrypts the cluster's ACME certificates and tls-alpn-01 challenges into the table that listeners use. Below feature
-/// level 3, a copy with encrypted keys is saved in the data directory, because releases before 0.2.0 start from that
-/// copy when they have no quorum.
+/// Decrypts the cluster's ACME certificates and tls-alpn-01 challenges into the table that listeners use.
 struct ACMECertificateStore {
-    private let path: String
     private let table: ACMECertificateTable
     private var known = ReplicatedACMEState()
-    private var level = FeatureLevel.released
     private var keyring = EncryptionKeyring()
-    private var isUnsaved = false
     /// The names whose certificates have been issued, but cannot be used on this node.
     private(set) var unusableNames: Set<String> = []
 
     init(dataDirectory: String, _ table: ACMECertificateTable) {
-        path = "\(dataDirectory)/last-known-certificates"
         self.table = table
+        // An old data directory may have this copy of the sealed keys, which no rotation would ever replace.
+        saveFile("\(dataDirectory)/last-known-certificates", nil) { error in Log.warning("acme: \(error)") }
     }
 
     /// Loads the certificates and challenges that have changed. Returns true if a certificate has.
-    mutating func update(_ state: ReplicatedACMEState, at level: FeatureLevel, _ keyring: EncryptionKeyring) -> Bool {
+    mutating func update(_ state: ReplicatedACMEState, _ keyring: EncryptionKeyring) -> Bool {
         var changed = state.entries.changedKeys(since: known.entries)
-        if !changed.isEmpty || level != self.level && !state.entries.isEmpty { isUnsaved = true }
         if keyring != self.keyring {
             changed += state.entries.filter { name, entry in
                 known.entries[name] == entry && keyring.keys[entry.key.keyID] != self.keyring.keys[entry.key.keyID]
@@ -43,7 +38,7 @@ struct ACMECertificateStore {
         where state.challenges[name] != known.challenges[name] {
             table.setChallenge(state.challenges[name].flatMap { Self.certificate(for: $0, name) }, of: name)
         }
-        (known, self.level, self.keyring) = (state, level, keyring)
+        (known, self.keyring) = (state, keyring)
         return !changed.isEmpty
     }
 
@@ -68,14 +63,6 @@ struct ACMECertificateStore {
         } catch {
             Log.error("acme: cannot create the TLS-ALPN-01 challenge certificate: \(error)")
             return nil
-        }
-    }
-
-    mutating func saveChanges() {
-        guard isUnsaved else { return }
-        isUnsaved = false
-        saveFile(path, level < .third ? known.encoded() : nil) { error in
-            Log.warning("acme: cannot save the last known certificates: \(error)")
         }
     }
 }

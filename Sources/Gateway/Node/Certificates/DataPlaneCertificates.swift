@@ -26,7 +26,7 @@ final class DataPlaneCertificates {
     /// Applies the cluster's certificates and session ticket keys.
     func adopt(_ served: ClusterState, _ keyring: EncryptionKeyring) {
         if listeners.adopt(served.secrets, keyring) { check() }
-        if acme.update(served.certificates, at: served.level, keyring) {
+        if acme.update(served.certificates, keyring) {
             listeners.adoptACMEChange(unusableNames: acme.unusableNames)
         }
         listeners.adopt(served.ticketKeys)
@@ -56,8 +56,6 @@ final class DataPlaneCertificates {
         upstreams.reload(acceptsRegressions: acceptsRegressions)
         check()
     }
-
-    func save() { acme.saveChanges() }
 
     private func check() { monitor.checkCertificates(of: listeners, upstreams) }
 }

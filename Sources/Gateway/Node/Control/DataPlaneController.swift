@@ -164,17 +164,11 @@ package final class DataPlaneController {
         if loader.nextDeadline == .distantFuture { inForceThrough = view.servedThrough }
         monitors.update()
         checkPrograms.update()
-        if loader.isSaveDue { save() }
+        if loader.isSaveDue { loader.save() }
     }
 
-    /// Saves the current configuration and ACME certificates to disk if they are unsaved. Call once, after the last
-    /// `update`.
-    func stop() { save() }
-
-    private func save() {
-        certificates.save()
-        loader.save()
-    }
+    /// Saves the current configuration to disk if it is unsaved. Call once, after the last `update`.
+    func stop() { loader.save() }
 
     private func markOutdated(_ part: Outdated) { outdated = max(outdated, part) }
 

@@ -4,8 +4,7 @@ import State
 
 /// The main file that this node served last, saved in the data directory.
 ///
-/// The node falls back to this file if it starts and cannot parse the cluster's current configuration. Releases before
-/// 0.2.0 start from the file, so it also matters after a downgrade.
+/// The node falls back to this file if it starts and cannot parse the cluster's current configuration.
 package struct LastKnownConfiguration {
     private let path: String
 

@@ -82,7 +82,6 @@ package final class EncryptionKeyController {
         shared.publish(keyring, timeout: .seconds(isAutomatic ? 10 : 3), at: now)
         plan = makePlan(view)
         replacementKeyID = plan.isCurrentMissing ? plan.candidate : nil
-        // Below feature level 3, nothing can be sealed again, and certificates with another key are ordered anew.
         let isResealing =
             state.secrets.keyID != nil
             && usedIDs.contains {

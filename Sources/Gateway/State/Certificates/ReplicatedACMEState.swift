@@ -108,18 +108,18 @@ package struct ReplicatedACMEState: Equatable, Sendable {
     /// Returns the record of one more consecutive failure to obtain a certificate for `name`, with the retry time set
     /// by exponential backoff.
     package func failureRecord(
-        _ failure: ACMEError, of name: String, revision: ConfigurationRevision, level: FeatureLevel, at now: WallTime
+        _ failure: ACMEError, of name: String, revision: ConfigurationRevision, at now: WallTime
     ) -> ACMEFailureRecord {
         let count = min(failures[name]?.count ?? 0, .max - 1) + 1
         return ACMEFailureRecord(
-            count: count, reason: "\(failure)".shortenedKeepingLinks(toBytes: Limit.textBytes(at: level)),
+            count: count, reason: "\(failure)".shortenedKeepingLinks(toBytes: Limit.textBytes(at: .newest)),
             help: failure.hint, at: now, retryAt: now + ACMEBackoff.pause(afterFailures: count, failure),
             revision: revision)
     }
 
     /// Returns the names whose ACME state can be removed. A name that is no longer configured keeps its certificate
     /// until it expires or the configured names need the room.
-    package func obsoleteNames(besides configured: some Collection<String>, level: FeatureLevel, at now: WallTime)
+    package func obsoleteNames(besides configured: some Collection<String>, at now: WallTime)
         -> [String]
     {
         // Usually all names are configured, and counting them is cheaper than collecting them.
@@ -128,7 +128,7 @@ package struct ReplicatedACMEState: Equatable, Sendable {
         }
         let known = Set(candidates(entries) + candidates(failures) + candidates(orders))
         let unused = known.subtracting(configured).map { (entries[$0]?.notAfterSeconds ?? .min, $0) }.sorted { $0 < $1 }
-        let excess = unused.count + configured.count - Limit.names(at: level)
+        let excess = unused.count + configured.count - GatewayLimits.managedNames
         return unused.prefix(max(excess, unused.count { $0.0 <= now.secondsSince1970 })).map(\.1)
     }
 }

@@ -250,16 +250,6 @@ extension ReplicatedACMEState: BinaryCodable {
         let records = dnsRecords.sorted { ($0.key.name, $0.key.value) < ($1.key.name, $1.key.value) }
         writer.write(list: records.map { NamedSnapshotEntry(name: $0.value, value: $0.key) })
     }
-
-    private static let formatVersion: UInt8 = 1
-
-    /// Returns the content of the `last-known-certificates` file, which only releases before 0.2.0 read.
-    package func encoded() -> [UInt8] {
-        var writer = BinaryWriter()
-        writer.write(Self.formatVersion)
-        writer.write(self)
-        return writer.bytes
-    }
 }
 
 private struct NamedSnapshotEntry<Value: BinaryCodable>: BinaryCodable {

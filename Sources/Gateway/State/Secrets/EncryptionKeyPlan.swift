@@ -7,7 +7,7 @@ import Raft
 package struct EncryptionKeyPlan: Sendable {
     /// The IDs of the keys that one node has.
     package struct NodeKeys: Equatable, Sendable {
-        /// The key in the node's main key file, which is the only one that releases before 0.2.0 know.
+        /// The key in the node's main key file.
         package var main: UInt64?
         package var others: Set<UInt64>
 
@@ -22,7 +22,6 @@ package struct EncryptionKeyPlan: Sendable {
     private let nodes: [NodeID: NodeKeys]
     private let voters: [NodeID]
     private let recorded: (current: UInt64?, next: UInt64?)
-    private let level: FeatureLevel
     /// The cluster's key, unless there is none yet or no reachable node has it.
     package private(set) var current: UInt64?
     /// The key that is to become the cluster's key.
@@ -32,7 +31,7 @@ package struct EncryptionKeyPlan: Sendable {
 
     /// - Parameter nodes: This node, and the connected members that have reported their keys.
     package init(_ state: ClusterState, nodes: [NodeID: NodeKeys], voters: [NodeID], leader: NodeID?) {
-        (self.nodes, self.voters, level) = (nodes, voters, state.level)
+        (self.nodes, self.voters) = (nodes, voters)
         recorded = (state.secrets.keyID, state.secrets.nextKeyID)
         if let id = state.encryptionKeyID {
             isCurrentMissing = holders(of: id).isEmpty
@@ -60,13 +59,12 @@ package struct EncryptionKeyPlan: Sendable {
 
     /// The key with which the leader may seal the private keys of ACME certificates.
     package var sealingKey: UInt64? {
-        guard let id = mainKey, isOnMajority(id), level < .third || id == recorded.current else { return nil }
+        guard let id = mainKey, isOnMajority(id), id == recorded.current else { return nil }
         return id
     }
 
     /// The change that the leader has to propose next.
     package var change: SecretChange.Change? {
-        guard level >= .third else { return nil }
         if recorded.current == nil, let current, isOnMajority(current) { return .activateKey(current) }
         // While the old key works, a replacement also waits for every running node, so that none stops serving.
         guard let candidate, isOnMajority(candidate), current == nil || holders(of: candidate).count == nodes.count

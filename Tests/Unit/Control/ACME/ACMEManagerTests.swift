@@ -11,17 +11,14 @@ import Testing
     private typealias Server = SimulatedACMEServer
     private typealias Cluster = SimulatedACMECluster
 
-    private static let levels: [FeatureLevel] = [.second, .third]
-
-    private func cluster(_ level: FeatureLevel, _ names: String..., settings: (inout ACMESettings) -> Void = { _ in })
+    private func cluster(_ names: String..., settings: (inout ACMESettings) -> Void = { _ in })
         -> Cluster
     {
-        Cluster(level: level, names.map { Cluster.name($0, settings) })
+        Cluster(names.map { Cluster.name($0, settings) })
     }
 
-    @Test(arguments: levels)
-    func stuckNamesAreReportedAndHoldUpNoOther(level: FeatureLevel) throws {
-        let cluster = cluster(level, "error.test", "silent.test", "good.test")
+    @Test func stuckNamesAreReportedAndHoldUpNoOther() throws {
+        let cluster = cluster("error.test", "silent.test", "good.test")
         cluster.server.misbehavior = { request in
             guard ["authorization", "challenge"].contains(request.resource), request.name != "good.test" else {
                 return nil
@@ -37,7 +34,7 @@ import Testing
     }
 
     @Test func validationWaitsForEachNodeOfARollingRestart() throws {
-        let cluster = cluster(.third, "a.test")
+        let cluster = cluster("a.test")
         cluster.server.isPublished = { [unowned cluster] _, _ in cluster.unreachableNode == nil }
         for node in [NodeID(1), NodeID(2)] {
             cluster.unreachableNode = node
@@ -50,14 +47,14 @@ import Testing
     }
 
     @Test func orderThatEndsInvalidIsAFailureWithAPause() throws {
-        let cluster = cluster(.second, "a.test")
+        let cluster = cluster("a.test")
         cluster.server.misbehavior = { $0.resource == "finalize" ? Server.reply(200, Server.order(0, "invalid")) : nil }
         try cluster.run(seconds: 280)
         #expect(cluster.server.orders.count == 1 && cluster.certificates.failures["a.test"]?.count == 1)
     }
 
     @Test func lifetimeCountsFromArrival() throws {
-        let cluster = cluster(.second, "a.test")
+        let cluster = cluster("a.test")
         cluster.server.validity = { _ in (-3600, 900) }
         try cluster.run(seconds: 560)
         #expect(cluster.server.orders.count == 1 && cluster.warnings.count == 1)
@@ -65,25 +62,23 @@ import Testing
         #expect(cluster.server.orders.count == 2)
     }
 
-    @Test(arguments: levels)
-    func failedDownloadCostsNoSecondOrder(level: FeatureLevel) throws {
-        let cluster = cluster(level, "a.test", "b.test")
+    @Test func failedDownloadCostsNoSecondOrder() throws {
+        let cluster = cluster("a.test", "b.test")
         cluster.server.misbehavior = {
             $0.resource == "certificate" && $0.name == "a.test" ? Server.reply(502, "") : nil
         }
         try cluster.run(seconds: 45)
         #expect(cluster.certificates.entries.map(\.key) == ["b.test"])
         cluster.server.misbehavior = { _ in nil }
-        if level == .third { cluster.restart() }
+        cluster.restart()
         try cluster.run(seconds: 120)
         #expect(cluster.certificates.entries.count == 2 && cluster.server.orders.count == 2)
     }
 
-    @Test(arguments: levels)
-    func hourlyLimitSurvivesAChangeOfLeader(level: FeatureLevel) throws {
-        let cluster = cluster(level, "a.test", "b.test", "c.test", "d.test") { $0.ordersPerHour = 3 }
+    @Test func hourlyLimitSurvivesARestart() throws {
+        let cluster = cluster("a.test", "b.test", "c.test", "d.test") { $0.ordersPerHour = 3 }
         try cluster.run(seconds: 100)
-        if level == .third { cluster.restart() } else { cluster.changeLeader() }
+        cluster.restart()
         try cluster.run(seconds: 3400)
         #expect(cluster.server.orders.count == 3 && cluster.problems.map(\.subject) == ["ACME: orders per hour"])
         try cluster.run(seconds: 300)
@@ -91,7 +86,7 @@ import Testing
     }
 
     @Test func limitOnOneDomainHoldsUpNeitherOtherDomainsNorRenewals() throws {
-        let cluster = cluster(.third, "old.big.test")
+        let cluster = cluster("old.big.test")
         cluster.server.validity = { _ in (0, 300) }
         try cluster.run(seconds: 190)
         let refusal = Server.reply(429, Server.problem("rateLimited"), [("Retry-After", "12120")])
@@ -109,7 +104,7 @@ import Testing
     }
 
     @Test func refusedNonceIsRequestedAgain() throws {
-        let cluster = cluster(.third, "a.test")
+        let cluster = cluster("a.test")
         var refusals = [Server.Reply.success(HTTPClientResponse(status: 503, fields: [("Retry-After", "1")], body: []))]
         let directory =
             #"{"newNonce":"https://ca.test/nonce","newAccount":"https://ca.test/new-account","newOrder":"https://ca.test/new-order"}"#
@@ -130,7 +125,7 @@ import Testing
     }
 
     @Test func refusedRegistrationPausesAllNamesUntilTheDate() throws {
-        let cluster = cluster(.third, "a.test", "b.test", "c.test")
+        let cluster = cluster("a.test", "b.test", "c.test")
         let refusal = Server.reply(
             429, Server.problem("rateLimited"), [("Retry-After", "Tue, 01 Jan 2030 00:20:00 GMT")])
         cluster.server.misbehavior = { $0.resource == "new-account" ? refusal : nil }
@@ -141,14 +136,13 @@ import Testing
         #expect(cluster.certificates.entries.count == 3 && cluster.problems.isEmpty)
     }
 
-    @Test(arguments: levels)
-    func accountFollowsItsSettingsAndIsReplacedIfRefused(level: FeatureLevel) throws {
+    @Test func accountFollowsItsSettingsAndIsReplacedIfRefused() throws {
         func names(_ count: Int, _ email: String, _ id: String) -> [ACMEManagedName] {
             (0..<count).map {
                 Cluster.name("n\($0).test") { ($0.email, $0.externalAccount) = (email, .init(id: id, key: "/k")) }
             }
         }
-        let cluster = Cluster(level: level, names(1, "old@a.test", "k1"))
+        let cluster = Cluster(names(1, "old@a.test", "k1"))
         let server = cluster.server
         try cluster.run(seconds: 20)
         cluster.configure(names(2, "new@a.test", "k1"))
@@ -168,11 +162,10 @@ import Testing
         #expect(server.accountCount == 3 && cluster.certificates.entries.count == 6)
     }
 
-    @Test(arguments: levels)
-    func linksInErrorsStayWhole(level: FeatureLevel) throws {
+    @Test func linksInErrorsStayWhole() throws {
         let link = "https://ca.test/unpause?jwt=" + String(repeating: "x", count: 300)
         let detail = String(repeating: "word ", count: 500) + link
-        let cluster = cluster(level, "a.test")
+        let cluster = cluster("a.test")
         let problem = #"{"type":"x","detail":"\#(detail)","instance":"https://ca.test/agree"}"#
         cluster.server.misbehavior = { $0.resource == "new-order" ? Server.reply(403, problem) : nil }
         try cluster.run(seconds: 10)
@@ -183,7 +176,7 @@ import Testing
         for (location, works) in [
             ("/moved", true), ("moved", true), ("http://ca.test/moved", false), ("/directory", false),
         ] {
-            let cluster = cluster(.second, "a.test")
+            let cluster = cluster("a.test")
             cluster.server.misbehavior = {
                 $0.resource == "directory" ? Server.reply(308, "", [("Location", location)]) : nil
             }
@@ -193,7 +186,7 @@ import Testing
     }
 
     @Test func ordersWithTheProfileAndAgainIfItChanges() throws {
-        let cluster = cluster(.third, "a.test") { $0.profile = "classic" }
+        let cluster = cluster("a.test") { $0.profile = "classic" }
         for profile in ["short", "other"] {
             try cluster.run(seconds: 100)
             cluster.configure([Cluster.name("a.test") { $0.profile = profile }])
@@ -205,23 +198,22 @@ import Testing
                 == "the ACME server has no profile other, only classic, short")
     }
 
-    @Test(arguments: levels)
-    func renewsInTheSuggestedWindowButNotAgainAndAgain(level: FeatureLevel) throws {
-        let cluster = cluster(level, "a.test")
+    @Test func renewsInTheSuggestedWindowButNotAgainAndAgain() throws {
+        let cluster = cluster("a.test")
         cluster.server.window = ("2030-03-01T00:00:00Z", "2030-03-02T00:00:00Z")
         try cluster.run(seconds: 100)
         cluster.server.window = ("2030-01-01T01:20:00.5+01:00", "2030-01-01T00:21:00Z")
         try cluster.run(seconds: 1050)
         #expect(cluster.server.orders.count == 1)
         let suggestion = cluster.certificates.entries["a.test"]?.suggestedRenewalSeconds
-        #expect(suggestion.map { ($0 - Cluster.epoch.secondsSince1970) / 60 } == (level == .third ? 20 : nil))
+        #expect(suggestion.map { ($0 - Cluster.epoch.secondsSince1970) / 60 } == 20)
         try cluster.run(seconds: 2000)
         #expect(cluster.server.orders.map(\.payload.replaces) == [nil, "AQID.AIAAAA"])
         #expect(cluster.server.count("renewal") < 10)
     }
 
     @Test func renewsAtAServerThatFailsOnReplaces() throws {
-        let cluster = cluster(.third, "a.test")
+        let cluster = cluster("a.test")
         cluster.server.window = ("2030-01-01T00:05:00Z", "2030-01-01T00:06:00Z")
         cluster.server.misbehavior = {
             $0.payload?.replaces == nil ? nil : Server.reply(500, Server.problem("serverInternal"))
@@ -231,7 +223,7 @@ import Testing
     }
 
     @Test func emptyErrorOfAChallengeGivesNoMadeUpReason() throws {
-        let cluster = cluster(.third, "a.test")
+        let cluster = cluster("a.test")
         cluster.server.misbehavior = {
             $0.resource == "authorization" ? Server.reply(200, Server.authorization(0, 0, "invalid", error: "{}")) : nil
         }
@@ -240,7 +232,7 @@ import Testing
     }
 
     @Test func slowRecordIsLoggedAndCorrectedSettingsApplyAtOnce() throws {
-        let cluster = cluster(.third, "a.test") { $0.dns = DNSChallengeSettings(.hook) }
+        let cluster = cluster("a.test") { $0.dns = DNSChallengeSettings(.hook) }
         cluster.dnsFailure = { if case .checkPropagation = $0 { "ns2 lacks it" } else { nil } }
         try cluster.run(seconds: 100)
         #expect(cluster.warnings == ["still waiting for the TXT record of a.test: ns2 lacks it"])
@@ -252,7 +244,7 @@ import Testing
     @Test func nextLeaderFinishesAWildcardAndRemovesItsRecords() throws {
         var wildcard = Cluster.name("*.a.test") { $0.dns = DNSChallengeSettings(.hook) }
         wildcard.includesApex = true
-        let cluster = Cluster(level: .third, [wildcard])
+        let cluster = Cluster([wildcard])
         cluster.server.isPublished = { [unowned cluster] _, _ in cluster.zone.count == 2 }
         try cluster.run(seconds: 60) { cluster.zone.count == 2 }
         cluster.restart()
@@ -267,10 +259,10 @@ import Testing
         #expect(cluster.zone.isEmpty && cluster.certificates.dnsRecords.isEmpty && cluster.problems.isEmpty)
     }
 
-    @Test func namesBeyondTheLimitOfTheLevelAreAProblem() throws {
-        let cluster = Cluster(level: .second, (0...500).map { Cluster.name("n\($0).test") })
+    @Test func namesBeyondTheLimitAreAProblem() throws {
+        let cluster = Cluster((0...5000).map { Cluster.name("n\($0).test") })
         try cluster.run(seconds: 10) { !cluster.server.requests.isEmpty }
-        #expect(cluster.problems.map(\.summary) == ["only the first 500 names get certificates"])
+        #expect(cluster.problems.map(\.summary) == ["only the first 5000 names get certificates"])
     }
 
     @Test func challengesShareRebuildsOfTheRoutingTable() {

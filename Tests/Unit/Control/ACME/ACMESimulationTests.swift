@@ -58,14 +58,13 @@ import Testing
     @Test(arguments: seeds)
     func boundsRequestsAndKeepsNamesIndependent(seed: UInt64) throws {
         var random = RandomSource(seed: seed)
-        let level: FeatureLevel = seed % 2 == 0 ? .third : .second
         let names = ["bad0", "bad1", "bad2", "bad3", "good0", "good1"].enumerated().map { index, label in
             SimulatedACMECluster.name("\(label).test") {
                 $0.ordersPerHour = Self.ordersPerHour
-                if level == .third, index % 2 == 0 { $0.dns = DNSChallengeSettings(.hook, timeout: .seconds(20)) }
+                if seed % 2 == 0, index % 2 == 0 { $0.dns = DNSChallengeSettings(.hook, timeout: .seconds(20)) }
             }
         }
-        let cluster = SimulatedACMECluster(level: level, names)
+        let cluster = SimulatedACMECluster(names)
         let server = cluster.server
         server.window = ("2030-03-01T00:00:00Z", "2030-03-02T00:00:00Z")
         cluster.losesProposal = { random.below(20) == 0 }
@@ -116,19 +115,17 @@ import Testing
         }
         try cluster.run(seconds: 10 * 3600, until: isSettled)
         #expect(isSettled() && cluster.zone.isEmpty)
-        checkRates(cluster, names: names.map(\.name), level)
+        checkRates(cluster, names: names.map(\.name))
     }
 
-    private func checkRates(_ cluster: SimulatedACMECluster, names: [String], _ level: FeatureLevel) {
+    private func checkRates(_ cluster: SimulatedACMECluster, names: [String]) {
         let (orders, hour) = (cluster.server.orders, Nanoseconds.seconds(3600))
         func leaderChanges(_ period: ClosedRange<Instant>) -> Int {
             cluster.leaderChanges.count(where: period.contains)
         }
         for first in orders {
             let period = first.at...(first.at + hour - .seconds(60))
-            // Below level 3, a leader that is replaced may have placed one order that no other node has seen.
-            let unseen = level < .third ? leaderChanges(period) : 0
-            #expect(orders.count { period.contains($0.at) } <= Self.ordersPerHour + unseen)
+            #expect(orders.count { period.contains($0.at) } <= Self.ordersPerHour)
         }
         for name in names {
             let times = orders.filter { $0.names[0] == name }.map(\.at)

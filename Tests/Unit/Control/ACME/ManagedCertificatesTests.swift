@@ -36,7 +36,7 @@ import Testing
             key: try sealingKey.seal(secret, for: "certificate a.test"))
         order.challenge = ACMEChallenge(kind: .tls, token: "t", keyAuthorization: "t.x")
         let failure = ReplicatedACMEState().failureRecord(
-            .timedOut, of: "b.test", revision: ConfigurationRevision(1), level: .second, at: Self.timestamp)
+            .timedOut, of: "b.test", revision: ConfigurationRevision(1), at: Self.timestamp)
         let changes: [ACMEStateChange.Change] = [
             .account(directory: Self.directory, account), .order(order),
             .failed(name: "b.test", failure, endsOrder: true),
@@ -58,9 +58,6 @@ import Testing
         #expect(state.apply(change(issued, term: 3)) == .applied)
         #expect(state.certificates.orders.isEmpty && state.certificates.entries.count == 1)
         #expect(state.journal.entries.last?.event.description == "new certificate for a.test")
-        var file = BinaryReader(state.certificates.encoded())
-        try file.expectVersion(1)
-        #expect(try file.read(ReplicatedACMEState.self) == state.certificates && file.isAtEnd)
         var restored = ReplicatedState()
         restored.cluster = state
         restored.resetForRestore(with: [NodeID(1)])
@@ -89,7 +86,7 @@ import Testing
         let refusal = ACMEError.refused(ACMEProblem(type: "urn:ietf:params:acme:error:dns"), retryAfter: nil)
         for backoff in [300, 600, 1200] as [Int64] {
             let failure = state.certificates.failureRecord(
-                refusal, of: "b.test", revision: ConfigurationRevision(1), level: .second, at: Self.timestamp)
+                refusal, of: "b.test", revision: ConfigurationRevision(1), at: Self.timestamp)
             _ = state.apply(change(.failed(name: "b.test", failure, endsOrder: true)))
             #expect(next([managedName("b.test")], atSeconds: 999 + backoff) == nil)
             #expect(next([managedName("b.test")], atSeconds: 1000 + backoff) == "b.test")
@@ -97,14 +94,13 @@ import Testing
         #expect(next([managedName("b.test")], atSeconds: 1059, revision: 2) == nil)
         #expect(next([managedName("b.test")], atSeconds: 1060, revision: 2) == "b.test", "a new configuration may help")
         #expect(next([managedName("b.test")], atSeconds: 100) == "b.test", "the failure is dated in the future")
-        #expect(state.certificates.obsoleteNames(besides: ["c.test"], level: .second, at: Self.timestamp) == ["b.test"])
-        let many = (0..<500).map { "n\($0).test" }
+        #expect(state.certificates.obsoleteNames(besides: ["c.test"], at: Self.timestamp) == ["b.test"])
+        let many = (0..<GatewayLimits.managedNames).map { "n\($0).test" }
         #expect(
-            state.certificates.obsoleteNames(besides: many, level: .second, at: Self.timestamp) == ["b.test", "a.test"])
-        #expect(state.certificates.obsoleteNames(besides: many, level: .third, at: Self.timestamp) == ["b.test"])
+            state.certificates.obsoleteNames(besides: many, at: Self.timestamp) == ["b.test", "a.test"])
         let later = WallTime(millisecondsSince1970: 4_000_000)
         #expect(
-            state.certificates.obsoleteNames(besides: [String](), level: .second, at: later) == ["b.test", "a.test"])
+            state.certificates.obsoleteNames(besides: [String](), at: later) == ["b.test", "a.test"])
     }
 
     @Test func sealedSecretOpensOnlyWithItsKeyAndPurpose() throws {
@@ -225,7 +221,7 @@ import Testing
         let refusal = ACMEError.refused(ACMEProblem(type: "urn:ietf:params:acme:error:dns"), retryAfter: nil)
         let revision = ConfigurationRevision(1)
         let failure = state.certificates.failureRecord(
-            refusal, of: "a.test", revision: revision, level: .fifth, at: Self.timestamp)
+            refusal, of: "a.test", revision: revision, at: Self.timestamp)
         _ = state.apply(change(.failed(name: "a.test", failure, endsOrder: true)))
         let request = change(.requestRenewal(name: "a.test"))
         #expect(try ClusterStateCommand(decoding: request.encoded()) == request)

@@ -30,8 +30,8 @@ final class SimulatedACMECluster {
     private var managers: [ACMEManager] = []
     private var names: [ACMEManagedName] = []
 
-    init(level: FeatureLevel, _ names: [ACMEManagedName]) {
-        _ = state.apply(.raiseLevel(level, author: "test", at: Self.epoch))
+    init(_ names: [ACMEManagedName]) {
+        _ = state.apply(.raiseLevel(.newest, author: "test", at: Self.epoch))
         self.names = names
         restart()
     }
@@ -95,7 +95,6 @@ final class SimulatedACMECluster {
         case .perform(.dns(let operation, _), let id): managers[leader].complete(id, with: perform(operation))
         case .propose(let change):
             let command = ClusterStateCommand.changeCertificates(change)
-            try #require(command.requiredLevel <= state.level)
             if losesProposal() { return }
             _ = state.apply(try ClusterStateCommand(decoding: command.encoded()))
             if case .failed(let name, let record, _) = change.change, certificates.failures[name] == record {

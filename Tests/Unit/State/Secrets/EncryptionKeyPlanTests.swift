@@ -33,12 +33,6 @@ import Testing
         #expect(plan(state(current: 5), [5], [5], []).sealingKey == 5)
     }
 
-    @Test func olderFeatureLevelsGetNoCommand() {
-        #expect(plan(ClusterState(), [5], [], []).sealingKey == nil)
-        let shared = plan(ClusterState(), [5], [5], [])
-        #expect(shared.sealingKey == 5 && shared.change == nil)
-    }
-
     @Test func replacementWaitsForEveryRunningNode() {
         let state = state(current: 5, next: 6)
         #expect(plan(state, [5, 6], [5, 6], [5]).change == nil)

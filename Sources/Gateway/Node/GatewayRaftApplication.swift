@@ -187,8 +187,7 @@ final class GatewayRaftApplication: RaftApplication {
         if state.cluster.configuration?.hasAddressRules == true { conditions.placements = placements }
         conditions.loans = state.cluster.loans.all
         conditions.avoided = avoided
-        conditions.outdated = eligibility.outdated
-        conditions.ineligible = eligibility.ineligible
+        conditions.ineligible = eligibility.witnesses
         conditions.isStale = isStale
         return conditions
     }
@@ -212,7 +211,7 @@ final class GatewayRaftApplication: RaftApplication {
 
     /// The next leader would then only resign in turn.
     private var isEveryGatewayUnplugged: Bool {
-        let peers: [NodeReportExtension] = reportExtensions.filter { !eligibility.ineligible.contains($0.key) }.map(
+        let peers: [NodeReportExtension] = reportExtensions.filter { !eligibility.witnesses.contains($0.key) }.map(
             \.value)
         return (peers + [reportExtension.current]).allSatisfy { $0.impairments.contains(.noCarrier) } && !peers.isEmpty
     }
@@ -279,7 +278,7 @@ final class GatewayRaftApplication: RaftApplication {
 
     private func newestChange(servedBy peers: [NodeID]) -> LogIndex {
         peers.reduce(.zero) { newest, peer in
-            guard let last = lastReports[peer], !eligibility.ineligible.contains(peer) else { return newest }
+            guard let last = lastReports[peer], !eligibility.witnesses.contains(peer) else { return newest }
             return max(newest, last.reportExtension.promptlyServedChange ?? last.report.commitIndex)
         }
     }

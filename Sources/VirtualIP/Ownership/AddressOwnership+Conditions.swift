@@ -14,9 +14,7 @@ extension AddressOwnership {
         package var loans: [IPAddress: VirtualIPLoan] = [:]
         /// The nodes that are drained or serve clients worse than others.
         package var avoided: Set<NodeID> = []
-        /// The nodes whose version is too old for the cluster.
-        package var outdated: Set<NodeID> = []
-        /// The outdated nodes and the witnesses.
+        /// The witnesses.
         package var ineligible: Set<NodeID> = []
         /// Whether committed changes have failed to take effect on this node.
         package var isStale = false

@@ -105,7 +105,7 @@ package struct AddressOwnership: Sendable {
         var spreading = VirtualIPSpreader.Conditions(
             now: conditions.now, raft: conditions.raft, addresses: conditions.addresses,
             isSpread: conditions.isSpread, loans: conditions.loans, drained: conditions.avoided.subtracting(needed),
-            barred: conditions.outdated, occupied: holdsByAnycast ? [] : local.occupied,
+            occupied: holdsByAnycast ? [] : local.occupied,
             evacuated: isAnycast ? Set(conditions.loans.keys) : released.union(withheld), refused: local.refused,
             canHold: local.canHold && isStaying && conditions.now >= holdBackoffEnd && !conditions.isStale,
             isUpgrading: isUpgrading, heldAlone: conditions.raft.holdsAlone ? loneHolder.held : [])
@@ -275,10 +275,7 @@ package struct AddressOwnership: Sendable {
     private mutating func isTransferValid(to target: NodeID?, in term: Term, _ conditions: Conditions) -> Bool {
         let raft = conditions.raft
         guard raft.role == .leader, raft.term == term, target != raft.id else { return false }
-        // A node that runs the first release accepts requests for ineligible targets.
-        guard let target, conditions.ineligible.contains(target), !conditions.outdated.contains(raft.id) else {
-            return true
-        }
+        guard let target, conditions.ineligible.contains(target) else { return true }
         actions.append(.reportIneligible(target))
         return false
     }

@@ -83,7 +83,7 @@ extension VirtualIPSpreader {
         for peer in conditions.raft.peers {
             let isHealthy =
                 peer.acceptsLoans && !peer.wantsLongGrant && conditions.raft.membership.contains(peer.id)
-                && !conditions.drained.contains(peer.id) && !conditions.barred.contains(peer.id)
+                && !conditions.drained.contains(peer.id)
                 && conditions.now < peer.lastContact + Self.contactTimeout
             if !isHealthy {
                 leaderState.healthySince[peer.id] = nil

@@ -12,9 +12,6 @@ extension VirtualIPSpreader {
         package var loans: [IPAddress: VirtualIPLoan]
         /// The nodes that should hold no address as long as other nodes can.
         package var drained: Set<NodeID>
-        /// The nodes that must hold no virtual address but do not know that themselves, because their version is
-        /// outdated. The leader takes back the addresses that it lent to them.
-        package var barred: Set<NodeID>
         /// The virtual addresses that may still be assigned on this machine.
         package var occupied: Set<IPAddress>
         /// The virtual addresses in `Decision.departing` whose clients have been migrated or told to reconnect, so that
@@ -35,7 +32,7 @@ extension VirtualIPSpreader {
         package init(
             now: Instant, raft: RaftCoreStatus, addresses: [IPAddress], isSpread: Bool,
             loans: [IPAddress: VirtualIPLoan],
-            drained: Set<NodeID> = [], barred: Set<NodeID> = [], occupied: Set<IPAddress>,
+            drained: Set<NodeID> = [], occupied: Set<IPAddress>,
             evacuated: Set<IPAddress> = [], refused: Set<IPAddress> = [], canHold: Bool = true,
             isUpgrading: Bool = false, heldAlone: [IPAddress] = []
         ) {
@@ -45,7 +42,6 @@ extension VirtualIPSpreader {
             self.isSpread = isSpread
             self.loans = loans
             self.drained = drained
-            self.barred = barred
             self.occupied = occupied
             self.evacuated = evacuated
             self.refused = refused
@@ -86,7 +82,6 @@ extension VirtualIPSpreader.Conditions {
     }
 
     func isWanted(_ loan: VirtualIPLoan, of address: IPAddress) -> Bool {
-        if barred.contains(loan.node) { return false }
         if unfit.contains(loan.node) { return placements?[address]?.ready.contains(loan.node) == true }
         return isSpread || placements?.isEmpty == true || placements?[address] != nil
     }

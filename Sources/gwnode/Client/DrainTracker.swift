@@ -118,7 +118,7 @@ package struct DrainTracker {
     private func successors(_ status: StatusDocument) -> [StatusDocument.Node] {
         status.nodes.filter { candidate in
             candidate.id != id && candidate.member == .voter && candidate.alive && !candidate.drained
-                && candidate.transition != .leaving && status.isEligible(candidate)
+                && candidate.transition != .leaving && !status.isWitness(candidate)
         }
     }
 

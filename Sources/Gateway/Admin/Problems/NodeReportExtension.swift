@@ -26,10 +26,6 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var fileDigests: FileDigests = FileDigests()
     /// False if the node's virtual address provider is `none`. Nil for older versions, which do not report this.
     package var canHoldAddresses: Bool?
-    package var levelCheckpoint: FeatureLevelCheckpoint?
-    /// Whether an older version on this node skipped Raft log entries that it could not read, as revealed by a
-    /// comparison with another node's `levelCheckpoint`.
-    package var hasSkippedChanges = false
     /// The resolution status of the backend DNS names that the node resolves.
     package var dnsReports: [DNSResolutionStatus] = []
     package var routes = RouteTrafficInterval()
@@ -128,8 +124,6 @@ package struct NodeReportExtension: Equatable, Sendable {
         case routes = 6
         case busyKeys = 7
         case canHoldAddresses = 8
-        case levelCheckpoint = 9
-        case hasSkippedChanges = 10
         case encryptionKeyID = 30
         case acmeChallengeMark = 31
         case cacheSecret = 32
@@ -212,8 +206,6 @@ package struct NodeReportExtension: Equatable, Sendable {
         if !networksWithRouter.isEmpty { write(.networksWithRouter) { $0.write(list: networksWithRouter) } }
         if fileDigests != FileDigests() { write(.fileDigests, fileDigests.write) }
         if let canHoldAddresses { write(.canHoldAddresses) { $0.write(canHoldAddresses) } }
-        if let levelCheckpoint { write(.levelCheckpoint, levelCheckpoint.write) }
-        if hasSkippedChanges { write(.hasSkippedChanges) { $0.write(true) } }
         write(.problems) { $0.write(list: problems.all) }
         if !dnsReports.isEmpty { write(.dnsReports) { $0.write(list: DNSResolutionStatus.reported(from: dnsReports)) } }
         if !routes.routes.isEmpty { write(.routes, routes.write) }
@@ -297,8 +289,6 @@ package struct NodeReportExtension: Equatable, Sendable {
                 networksWithRouter = try attribute.readList("networks", limit: Self.maxProbedNetworks)
             case .fileDigests: fileDigests = try attribute.read()
             case .canHoldAddresses: canHoldAddresses = try attribute.readBool("can hold addresses")
-            case .levelCheckpoint: levelCheckpoint = try FeatureLevelCheckpoint(from: &attribute)
-            case .hasSkippedChanges: hasSkippedChanges = try attribute.readBool("has skipped changes")
             case .dnsReports:
                 dnsReports = try attribute.readList("names", limit: DNSResolutionStatus.Limit.maxReportedNames)
             case .routes: routes = try RouteTrafficInterval(from: &attribute)
@@ -385,7 +375,7 @@ extension NodeReportExtension {
 
     package var capabilities: NodeCapabilities {
         NodeCapabilities(
-            newestLevel: Int(newestLevel), canHoldAddresses: canHoldAddresses, hasSkippedChanges: hasSkippedChanges,
+            newestLevel: Int(newestLevel), canHoldAddresses: canHoldAddresses,
             isWitness: isWitness)
     }
 }

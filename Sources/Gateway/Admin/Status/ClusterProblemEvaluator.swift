@@ -17,7 +17,7 @@ package enum ClusterProblemEvaluator {
     static let lastResortDelay: Nanoseconds = .seconds(60)
 
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
-        quorum, loneHolders, leader, configuration, addresses, nodes, outdatedNodes, outdatedGuards, certificateFiles,
+        quorum, loneHolders, leader, configuration, addresses, nodes, outdatedGuards, certificateFiles,
         managedCertificates, blockedForwarding, missingFailover, brokenLinks, mixedTiming, wrongClocks, failedScaling,
         unavailableUpstreams, upstreamsWithoutSelection, downBackends, busyBackends, unmetNeeds,
         addressesWithoutStandby,
@@ -154,21 +154,6 @@ package enum ClusterProblemEvaluator {
                 subject: subject, severity: .outage,
                 summary: summary + (witness.map { ": the leader \($0.name) is a witness" } ?? ""),
                 effect: "clients of this address get no response", command: "gwnode events")
-        }
-    }
-
-    @Sendable private static func outdatedNodes(_ status: StatusDocument) -> [Finding] {
-        let outdated = status.eligibility.outdated
-        return status.nodes.compactMap { node in
-            guard node.alive, outdated.contains(NodeID(node.id)), let level = node.featureLevel,
-                let needed = status.featureLevel
-            else { return nil }
-            return Finding(
-                subject: "version of \(node.name)", severity: .degraded,
-                summary: "\(node.name) is too old: it supports feature level \(level), and the cluster is at \(needed)",
-                effect: "it skips newer changes, so it serves clients with outdated routes and access rules; "
-                    + "install the current version on \(node.name) and upgrade it",
-                command: node.commandWithNodeFile("upgrade"))
         }
     }
 

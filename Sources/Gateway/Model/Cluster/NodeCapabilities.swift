@@ -4,16 +4,14 @@ package struct NodeCapabilities: Equatable, Sendable {
     /// False if the node cannot serve virtual addresses, because its provider is `none`. It is nil for older gwnode
     /// versions, which do not report this.
     package var canHoldAddresses: Bool?
-    package var hasSkippedChanges: Bool
     /// Whether the node file says `witness: true`.
     package var isWitness: Bool
 
     package init(
-        newestLevel: Int, canHoldAddresses: Bool? = nil, hasSkippedChanges: Bool = false, isWitness: Bool = false
+        newestLevel: Int, canHoldAddresses: Bool? = nil, isWitness: Bool = false
     ) {
         self.newestLevel = newestLevel
         self.canHoldAddresses = canHoldAddresses
-        self.hasSkippedChanges = hasSkippedChanges
         self.isWitness = isWitness
     }
 }

@@ -79,14 +79,13 @@ final class AnycastController {
             return AnycastPolicy.Node(id: peer, isLastResort: isLastResort, impairments: impairments)
         }
         let isDrained = view.state.drained.contains(id)
-        let isOutdated = view.isStale || dataPlane.reportExtension.current.hasSkippedChanges
         let leaderCommit = view.raft.leader.flatMap { view.lastReports[$0]?.report.commitIndex } ?? view.raft.commit
         let isCurrent =
             view.raft.hasQuorum && view.raft.applied >= max(leaderCommit, view.raft.commit)
             && dataPlane.withState { $0.revision } == view.state.revision
         return AnycastPolicy.Conditions(
             node: AnycastPolicy.Node(
-                id: id, isLastResort: isDrained || isOutdated, impairments: fitness.nodes[id] ?? NodeImpairments()),
+                id: id, isLastResort: isDrained || view.isStale, impairments: fitness.nodes[id] ?? NodeImpairments()),
             isAnnouncing: mover.anycast == .announcing, isDrained: isDrained,
             isReady: isCurrent && hasCheckedBackends, peers: peers)
     }

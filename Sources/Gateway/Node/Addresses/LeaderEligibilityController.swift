@@ -4,20 +4,17 @@ import Posix
 import Raft
 import State
 
-/// Moves leadership away from witnesses, which cannot hold virtual addresses, and from nodes below the cluster's
-/// feature level. Confined to the control thread.
+/// Moves leadership away from witnesses, which cannot hold virtual addresses. Confined to the control thread.
 final class LeaderEligibilityController {
     /// A failed leadership transfer is retried after this interval, or immediately in a new term.
     private static let retryInterval = Nanoseconds.seconds(2)
 
-    private let node: NodeConfiguration
     private let raft: RaftNode<GatewayRaftApplication>
     private let mover: VirtualIPMover
     private(set) var eligibility = LeaderEligibility()
     private var lastAttempt: (term: Term, at: Instant)?
 
-    init(node: NodeConfiguration, raft: RaftNode<GatewayRaftApplication>, mover: VirtualIPMover) {
-        self.node = node
+    init(raft: RaftNode<GatewayRaftApplication>, mover: VirtualIPMover) {
         self.raft = raft
         self.mover = mover
     }
@@ -25,22 +22,16 @@ final class LeaderEligibilityController {
     func update(_ view: ClusterStateView, local: NodeReportExtension, at now: Instant) {
         let current = LeaderEligibility(of: view, local: local)
         if current != eligibility, raft.perform({ $0.eligibility = current }) { eligibility = current }
-        guard let leader = view.raft.leader, current.ineligible.contains(leader) else { return }
+        guard let leader = view.raft.leader, current.witnesses.contains(leader) else { return }
         if let lastAttempt, lastAttempt.term == view.raft.term, now - lastAttempt.at < Self.retryInterval { return }
         let reachable = Set(view.reachable(at: now))
-        if let successor = current.successor(ofWitness: view.raft, view.state, reachable: reachable) {
-            // Delay the leadership transfer until the previous leader's lease has expired. Before that, Raft would step
-            // down without telling the successor to campaign.
-            guard let lease = view.raft.lease, now >= lease.claimableFrom else { return }
-            lastAttempt = (view.raft.term, now)
-            Log.info("members: this node cannot hold virtual addresses; asking node \(successor) to lead")
-            mover.handOver(to: successor)
-        } else if current.successor(ofOutdatedLeader: view.raft, view.state, reachable: reachable) == view.raft.id {
-            lastAttempt = (view.raft.term, now)
-            Log.warning("members: node \(leader) leads but is below the cluster's feature level; asking to take over")
-            let move = LeadershipTransferRequest(to: view.raft.id, author: node.node.name, at: .now())
-            raft.propose(ClusterStateCommand.transferLeadership(move).encoded(), timeout: Self.retryInterval) { _ in }
-        }
+        guard let successor = current.successor(ofWitness: view.raft, view.state, reachable: reachable) else { return }
+        // Delay the leadership transfer until the previous leader's lease has expired. Before that, Raft would step
+        // down without telling the successor to campaign.
+        guard let lease = view.raft.lease, now >= lease.claimableFrom else { return }
+        lastAttempt = (view.raft.term, now)
+        Log.info("members: this node cannot hold virtual addresses; asking node \(successor) to lead")
+        mover.handOver(to: successor)
     }
 }
 
@@ -51,7 +42,7 @@ extension LeaderEligibility {
             nodes[id] = lastReport.capabilities
         }
         self.init(
-            nodes, level: Int(view.state.level.rawValue),
+            nodes,
             hasAddresses: view.state.configuration?.virtualAddresses.isEmpty == false)
     }
 }

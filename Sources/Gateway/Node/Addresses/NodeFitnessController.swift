@@ -74,7 +74,6 @@ final class NodeFitnessController {
         carrier?.update(dataPlane, at: now)
         guard now >= nextEvaluation else { return }
         nextEvaluation = now + Self.interval
-        checkForSkippedChanges(view)
         let hasClockSkew: Bool = view.reachableReports(at: now).values.contains { $0.clockOffsetSeconds != nil }
         dataPlane.hasClockSkew.store(hasClockSkew, ordering: .relaxed)
         guardProcess?.update(dataPlane.reportExtension, isRunning: view.guardIdentity != nil, at: now)
@@ -150,25 +149,6 @@ final class NodeFitnessController {
         // Postpone the next evaluation, so that a failed leadership transfer is retried only after this delay.
         nextEvaluation = now + NodeFitnessEvaluator.gracePeriod
         mover.handOver(to: nextHolder)
-    }
-
-    private func checkForSkippedChanges(_ view: ClusterStateView) {
-        let (level, applied) = (view.state.level, view.raft.applied)
-        let hasSkipped = view.lastReports.values.contains {
-            $0.reportExtension.levelCheckpoint?.isMissed(byLevel: level, applied: applied) == true
-        }
-        dataPlane.reportExtension.update { reportExtension in
-            reportExtension.hasSkippedChanges = hasSkipped
-            if reportExtension.levelCheckpoint?.level != level.rawValue {
-                reportExtension.levelCheckpoint = FeatureLevelCheckpoint(level: level, index: applied)
-            }
-        }
-        let subjectPrefix = "skipped changes"
-        guard hasSkipped else { return dataPlane.reportExtension.resolveProblem(subjectPrefix) }
-        dataPlane.reportExtension.recordProblem(
-            subjectPrefix, .degraded, summary: "its data lacks changes that an older version skipped",
-            effect: "it serves clients with outdated routes and access rules; replace it with a new member",
-            command: "gwnode members remove \(node.node.name)")
     }
 
     private func reportDifferingFiles(_ table: ReadinessTable, isLeader: Bool, at now: Instant) {

@@ -35,7 +35,7 @@ package struct ReadinessTable {
         reports[node.node.id] = local
         // An older gateway would look better only because it measures less, and would hand the addresses back.
         let hasOlderGateway: Bool = reports.contains { id, report in
-            report.newestLevel < FeatureLevel.fifth.rawValue && !eligibility.ineligible.contains(id)
+            report.newestLevel < FeatureLevel.fifth.rawValue && !eligibility.witnesses.contains(id)
         }
         // Followers try to watch Kubernetes only when the leader cannot, and must then show that they can.
         let needsWatcher: Bool = view.raft.leader.flatMap { reports[$0]?.canWatchKubernetes } == false
@@ -68,7 +68,7 @@ package struct ReadinessTable {
 
     private func mayLead(_ node: NodeID) -> Bool {
         guard let member = directory[node], member.votingRole == .voter, !member.losesVote else { return false }
-        return !member.isDrained && checked.contains(node) && !eligibility.ineligible.contains(node)
+        return !member.isDrained && checked.contains(node) && !eligibility.witnesses.contains(node)
     }
 
     /// Returns why leadership and the virtual addresses should not move to `target`, or nil if they may. The target is
@@ -87,9 +87,6 @@ package struct ReadinessTable {
     }
 
     private func ineligibility(of node: NodeID) -> String? {
-        if eligibility.outdated.contains(node) {
-            return "\(name(node)) is below the cluster's feature level; see `gwnode status`"
-        }
         if let impairment = reports[node]?.impairments.first(preventing: .votes) {
             return "\(name(node)) \(impairment.summary); see `gwnode status`"
         }

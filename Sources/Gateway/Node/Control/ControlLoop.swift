@@ -101,7 +101,7 @@ final class ControlLoop {
             node: node, view: view, raft: raft, mover: mover, report: report, setPeers: context.setGuardPeers)
         fitness = NodeFitnessController(
             node: node, view: view, dataPlane: state, mover: mover, addressProblems: context.addressProblems,
-            succession: LeaderEligibilityController(node: node, raft: raft, mover: mover), anycast: anycast,
+            succession: LeaderEligibilityController(raft: raft, mover: mover), anycast: anycast,
             avoid: { nodes in raft.perform { $0.avoid(nodes) } })
         placement = AddressPlacementController(context)
         trust = TrustController(context, proposer, encryption)
@@ -162,7 +162,7 @@ final class ControlLoop {
         addresses.update()
         access.update()
         fitness.update()
-        placement.update(ineligible: fitness.succession.eligibility.ineligible, unfit: fitness.unfit)
+        placement.update(ineligible: fitness.succession.eligibility.witnesses, unfit: fitness.unfit)
         let hasLiveChanges: Bool = reporter.updateLive()
         proposals.update()
         levels.update()

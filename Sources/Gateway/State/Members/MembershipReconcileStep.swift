@@ -18,7 +18,7 @@ package enum MembershipReconcileStep: Equatable, Sendable {
     package static func next(
         for state: ClusterState, leader raft: RaftCoreStatus, reachable: Set<NodeID>, eligibility: LeaderEligibility
     ) -> MembershipReconcileStep? {
-        if let step = drainHandover(of: raft, state, reachable.subtracting(eligibility.ineligible)) { return step }
+        if let step = drainHandover(of: raft, state, reachable.subtracting(eligibility.witnesses)) { return step }
         let membership = raft.membership
         guard raft.role == .leader, !membership.isJoint, membership == raft.committedMembership else { return nil }
         func nodesWithRole(_ role: DesiredMemberRole) -> [NodeID] {

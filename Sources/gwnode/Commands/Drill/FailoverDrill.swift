@@ -226,7 +226,7 @@ final class FailoverDrill {
     {
         let voters = status.nodes.filter { node in
             node.member == .voter && node.alive
-                && (node.id == status.leader || !node.drained && status.isEligible(node))
+                && (node.id == status.leader || !node.drained && !status.isWitness(node))
         }
         var reasons: [String] = []
         for node in voters.filter({ $0.id == status.leader }) + voters.filter({ $0.id != status.leader }) {
@@ -295,7 +295,7 @@ final class FailoverDrill {
     ///
     /// - Returns: Nil if no node is on this machine, and no nodes if fewer than two others can lead.
     static func remoteTargets(_ status: StatusDocument) -> [UInt64]? {
-        let candidates = status.nodes.filter { $0.member == .voter && !$0.drained && status.isEligible($0) }
+        let candidates = status.nodes.filter { $0.member == .voter && !$0.drained && !status.isWitness($0) }
         let remote = candidates.filter { !isOnThisMachine($0) }.map(\.id)
         if remote.count == candidates.count { return nil }
         return remote.count < 2 ? [] : remote

@@ -75,7 +75,7 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class Site:
-    def __init__(self, cluster: Cluster, storage: Storage, *, starts_with_webhooks: bool) -> None:
+    def __init__(self, cluster: Cluster, storage: Storage) -> None:
         self.cluster, self.storage = cluster, storage
         self.chat, self.pager, self.watchdog, self.first, self.second = map(Server, free_ports(5))
         port, *own_ports = free_ports(4)
@@ -89,8 +89,7 @@ class Site:
                 "heartbeat": self.watchdog.url,
             },
         }
-        omitted = set() if starts_with_webhooks else {"notifications"}
-        cluster.write("gateway.json5", {key: value for key, value in self.gateway.items() if key not in omitted})
+        cluster.write("gateway.json5", self.gateway)
         cluster.configure([{"web": f"127.0.0.1:{own}"} for own in own_ports], tls=True, timing="wan", workers=1)
         cluster.start(*cluster.nodes)
         cluster.wait_for_status(0)
@@ -300,8 +299,7 @@ def main() -> None:
         with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
             storage = Storage(Path(folder))
             with Cluster(arguments.binary, Path(folder), {**os.environ, **storage.environment}) as cluster:
-                scenario = SCENARIOS[name]
-                scenario(Site(cluster, storage, starts_with_webhooks=scenario is not problem_from_before_webhooks))
+                SCENARIOS[name](Site(cluster, storage))
 
 
 if __name__ == "__main__":

@@ -35,18 +35,9 @@ import VirtualIP
         reportExtension.dnsReports = resolver.records.map { DNSResolutionStatus($0.key, $0.value, at: .zero) }
         #expect(reportExtension.dnsReports.count == 1)
         reportExtension.cacheSecret = .random()
-        (reportExtension.canHoldAddresses, reportExtension.hasSkippedChanges) = (false, true)
+        reportExtension.canHoldAddresses = false
         reportExtension.failedTransfers = 2
-        reportExtension.levelCheckpoint = FeatureLevelCheckpoint(level: .second, index: LogIndex(40))
         #expect(try NodeReportExtension(decoding: reportExtension.encoded()) == reportExtension)
-    }
-
-    @Test func aNodeThatOnlyLagsHasMissedNoCheckpoint() {
-        let checkpoint = FeatureLevelCheckpoint(level: .second, index: LogIndex(40))
-        #expect(checkpoint.isMissed(byLevel: .released, applied: LogIndex(40)))
-        #expect(!checkpoint.isMissed(byLevel: .released, applied: LogIndex(39)))
-        #expect(!checkpoint.isMissed(byLevel: .second, applied: LogIndex(40)))
-        #expect(!checkpoint.isMissed(byLevel: .third, applied: LogIndex(90)))
     }
 
     @Test func releasedFieldsCarryTheirConditions() throws {

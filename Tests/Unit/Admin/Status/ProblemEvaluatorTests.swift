@@ -84,18 +84,6 @@ import VirtualIP
         #expect(Set(sources.currentProblems().all.map(\.severity)) == [.warning], "listed certificates serve the names")
     }
 
-    @Test func aNodeBelowTheFeatureLevelIsAProblem() {
-        var sources = Self.healthy
-        sources.lastReports[NodeID(3)]?.reportExtension = NodeReportExtension(pid: 103, newestLevel: 2)
-        let time = WallTime(millisecondsSince1970: 0)
-        _ = sources.state.apply(.raiseLevel(.second, author: "eva", at: time))
-        #expect(sources.currentProblems().all == [])
-        _ = sources.state.apply(.raiseLevel(.third, author: "eva", at: time))
-        let problems = sources.currentProblems().all
-        #expect(problems.map(\.summary) == ["gw3 is too old: it supports feature level 2, and the cluster is at 3"])
-        #expect(problems.first?.severity == .degraded)
-    }
-
     @Test func aWitnessIsNoProblemButAnAddressWithoutAHolderIs() {
         var sources = Self.healthy
         func makeWitness(_ id: UInt64) {

@@ -41,7 +41,7 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
         node.peers[gw2]?.isWitness = true
         #expect(table.refusalReason(toLeader: gw2, after: gw1)?.hasPrefix("gw2 is a witness") == true)
         #expect(table.refusalReason(toLeader: nil, after: gw1) == nil)
-        node.peers[gw3]?.hasSkippedChanges = true
+        node.peers[gw3]?.isWitness = true
         #expect(table.refusalReason(toLeader: nil, after: gw1) != nil)
     }
 

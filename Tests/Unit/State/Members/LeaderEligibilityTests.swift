@@ -5,15 +5,13 @@ import State
 import Testing
 
 private let (one, two, three) = (NodeID(1), NodeID(2), NodeID(3))
-private let gateway = NodeCapabilities(newestLevel: 3, canHoldAddresses: true)
-private let witness = NodeCapabilities(newestLevel: 3, canHoldAddresses: false)
-private let released = NodeCapabilities(newestLevel: 2)
-private let outdated = NodeCapabilities(newestLevel: 1)
+private let gateway = NodeCapabilities(newestLevel: 6, canHoldAddresses: true)
+private let witness = NodeCapabilities(newestLevel: 6, canHoldAddresses: false)
 
-/// Returns the eligibility of nodes 1, 2 and 3 in a cluster at feature level 2.
+/// Returns the eligibility of nodes 1, 2 and 3.
 private func cluster(_ nodes: NodeCapabilities?..., hasAddresses: Bool = true) -> LeaderEligibility {
     let known = Dictionary(uniqueKeysWithValues: zip([one, two, three], nodes)).compactMapValues(\.self)
-    return LeaderEligibility(known, level: 2, hasAddresses: hasAddresses)
+    return LeaderEligibility(known, hasAddresses: hasAddresses)
 }
 
 private func state(_ requests: MemberChangeCommand.Request...) -> ClusterState {
@@ -41,17 +39,10 @@ private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> RaftCoreS
 @Suite struct LeaderEligibilityTests {
     @Test func aNodeIsAWitnessOnlyIfAnotherCanHoldAnAddress() {
         #expect(cluster(witness, gateway, gateway).witnesses == [one])
-        #expect(cluster(witness, witness, released).witnesses == [one, two])
+        #expect(cluster(witness, witness, gateway).witnesses == [one, two])
         #expect(cluster(witness, gateway, gateway, hasAddresses: false).witnesses == [])
         #expect(cluster(witness, witness, witness).witnesses == [])
         #expect(cluster(witness, witness, nil).witnesses == [])
-    }
-
-    @Test func aNodeIsOutdatedOnlyBelowTheLevelOfTheCluster() {
-        #expect(cluster(gateway, released, outdated).outdated == [three])
-        #expect(cluster(gateway, released, nil).outdated == [])
-        let upgradedTooLate = NodeCapabilities(newestLevel: 3, hasSkippedChanges: true)
-        #expect(cluster(gateway, released, upgradedTooLate).outdated == [three])
     }
 
     @Test func lastResortsRankBelowTheBestSuccessor() {
@@ -61,8 +52,7 @@ private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> RaftCoreS
         #expect(lastResorts(cluster(gateway, gateway, gateway), drained: [two, three]) == [two, three])
         #expect(lastResorts(cluster(gateway, witness, gateway), drained: [one]) == [one, two])
         #expect(lastResorts(cluster(gateway, witness, gateway), drained: [three]) == [two])
-        #expect(lastResorts(cluster(gateway, witness, outdated)) == [three])
-        #expect(lastResorts(cluster(gateway, outdated, outdated)) == [two, three])
+        #expect(lastResorts(cluster(gateway, witness, witness)) == [two, three])
     }
 
     private func successor(
@@ -79,8 +69,7 @@ private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> RaftCoreS
         #expect(successor(usual, state(.drain(two))) == three)
         #expect(successor(usual, state(.remove(two))) == three)
         #expect(successor(usual, state(.drain(two)), reachable: [two]) == two)
-        #expect(successor(cluster(witness, witness, released)) == three)
-        #expect(successor(cluster(witness, outdated, gateway)) == three)
+        #expect(successor(cluster(witness, witness, gateway)) == three)
         #expect(successor(cluster(witness, nil, gateway)) == three)
     }
 
@@ -89,18 +78,6 @@ private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> RaftCoreS
         #expect(successor(cluster(gateway, witness, gateway)) == nil)
         #expect(successor(cluster(witness, gateway, gateway), state(), raft(leader: two)) == nil)
         #expect(successor(cluster(witness, gateway, witness), state(), raft(matched: [0, 8])) == nil)
-        #expect(successor(cluster(witness, released, witness), state(.drain(two))) == nil)
-    }
-
-    @Test func theBestNodeTakesOverFromAnOutdatedLeader() {
-        func successor(_ nodes: LeaderEligibility, _ state: ClusterState, reachable: Set<NodeID>) -> NodeID? {
-            nodes.successor(ofOutdatedLeader: raft(leader: three), state, reachable: reachable)
-        }
-        #expect(successor(cluster(gateway, gateway, outdated), state(), reachable: [two, three]) == one)
-        #expect(successor(cluster(gateway, gateway, outdated), state(.drain(one)), reachable: [two, three]) == two)
-        #expect(successor(cluster(witness, gateway, outdated), state(.drain(two)), reachable: [two, three]) == two)
-        #expect(successor(cluster(witness, gateway, outdated), state(), reachable: [three]) == one)
-        #expect(successor(cluster(gateway, gateway, released), state(), reachable: [two, three]) == nil)
     }
 
     @Test func lastRunningGatewayStays() {
@@ -113,11 +90,10 @@ private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> RaftCoreS
         #expect(step(cluster(gateway, witness, witness), .remove(one)) == nil)
     }
 
-    @Test(arguments: [witness, outdated])
-    func plannedHandoverSkipsIneligibleNode(second: NodeCapabilities) {
+    @Test func plannedHandoverSkipsAWitness() {
         func step(_ state: ClusterState, able: Set<NodeID> = [two, three]) -> MembershipReconcileStep? {
             MembershipReconcileStep.next(
-                for: state, leader: raft(), reachable: able, eligibility: cluster(gateway, second, gateway))
+                for: state, leader: raft(), reachable: able, eligibility: cluster(gateway, witness, gateway))
         }
         #expect(step(state(.drain(one))) == .handOver(to: three))
         #expect(step(state(.drain(one)), able: [two]) == nil)

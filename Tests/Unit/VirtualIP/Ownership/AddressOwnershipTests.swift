@@ -100,8 +100,6 @@ final class ObedientProvider: VirtualIPProvider {
         conditions.ineligible = [peer]
         #expect(turn { $0.requestTransfer(to: peer, in: Term(3)) } == nil)
         #expect(ownership.takeActions() == [.reportIneligible(peer)])
-        conditions.outdated = [local]
-        #expect(turn { $0.requestTransfer(to: peer, in: Term(3)) } == .leadership(to: peer), "a witness ranks higher")
     }
 
     @Test mutating func failedLoanMoveIsRepeatedOnceAfterAPause() {

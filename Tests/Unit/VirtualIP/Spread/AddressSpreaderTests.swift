@@ -103,22 +103,6 @@ private let (local, first, second) = (NodeID(1), NodeID(2), NodeID(3))
         #expect(turn.changes == [VirtualIPLoanChange(two, from: nil, to: .lent(first), term: Term(3))])
     }
 
-    @Test func aBarredNodeGetsNoLoanAndLosesTheOneItHas() {
-        var spreader = VirtualIPSpreader()
-        func turn(at seconds: UInt64, _ loans: [IPAddress: VirtualIPLoan] = [:]) -> VirtualIPSpreader.Decision {
-            let now = Instant.zero + .seconds(seconds)
-            var conditions = conditions(leaderStatus(at: now), at: now, loans)
-            conditions.barred = [first]
-            return spreader.turn(conditions)
-        }
-        #expect(turn(at: 1).departing == [] && turn(at: 60).departing == [])
-        let loan = VirtualIPLoan(first, number: 1)
-        #expect(
-            turn(at: 61, [two: loan]).changes == [
-                VirtualIPLoanChange(two, from: loan, to: .recalled(first), term: Term(3))
-            ])
-    }
-
     @Test func recentlyLostAddressStaysWithTheLeaderForAWhile() {
         var spreader = VirtualIPSpreader()
         var now = Instant.zero + .seconds(1)

@@ -39,7 +39,7 @@ struct ChangeApproval {
         !isStrict && !isConfirmed && !isDryRun && (readsStandardInput ? Terminal.showsPrompts : Terminal.canAsk)
     }
 
-    /// Judges a change from the cluster's status, which also works with older nodes. Returns false after a dry run.
+    /// Judges a change from the cluster's status. Returns false after a dry run.
     func approve(_ change: ProposedChange, as action: String) throws(CommandError) -> Bool {
         var review = ChangeReview(of: change, at: .now())
         if isDryRun, review.effects.isEmpty { throw CommandError(.failure, ChangeReview.unknownSubject) }
@@ -69,15 +69,13 @@ struct ChangeApproval {
     func send(_ request: AdminClientRequest, as action: String, _ client: ClusterAdminClient) throws(CommandError)
         -> AdminClientResponse?
     {
-        // Released versions know a dry run only for uploaded files.
-        let isUpload = request.method == .put && request.target.hasPrefix("/v1/config")
-        let client = refusesHarm || isDryRun && !isUpload ? client.requiringReviews : client
+        let client = refusesHarm || isDryRun ? client.refusingOlderNodes : client
         let parameters = [
             ("strict=true", refusesHarm || asks), ("confirm=true", isConfirmed), ("validate=only", isDryRun),
         ]
         var response = try client.send(request.adding(parameters.filter(\.1).map(\.0)), returnsRefusedReview: true)
         let review = Self.document(in: response)?.review
-        if let review { show(review) } else if !refusesHarm, !isConfirmed { warnIfUnreviewed(client) }
+        if let review { show(review) }
         if response.status >= 400 {
             try confirm(action)
             // The answer holds only for the revision that was reviewed.
@@ -100,11 +98,6 @@ struct ChangeApproval {
         }
         if let revision = document.revision { return (revision, document.unchanged == true) }
         throw CommandError(.failure, "the node's response has no revision; see `gwnode status`")
-    }
-
-    private func warnIfUnreviewed(_ client: ClusterAdminClient) {
-        guard let version = try? client.send(expecting: VersionDocument.self, .get("/v1/version")) else { return }
-        if version.reviewsChanges != true { Terminal.writeNotice("not reviewed: the node is older than 0.4.0") }
     }
 
     private static func document(in response: AdminClientResponse) -> ReviewedDocument? {

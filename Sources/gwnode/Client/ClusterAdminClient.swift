@@ -50,8 +50,9 @@ package struct ClusterAdminClient: Sendable {
         return client
     }
 
-    /// A client that passes over older nodes, which would ignore `strict` and `validate` and make the change.
-    var requiringReviews: ClusterAdminClient {
+    /// A client that refuses nodes before the previous release, which would ignore `strict` and `validate` and make the
+    /// change. One still runs after a package has been installed whose upgrade was refused.
+    var refusingOlderNodes: ClusterAdminClient {
         var client = ClusterAdminClient(addresses: addresses, token: token) {
             request, address throws(AdminExchangeError) in
             let version: AdminClientResponse
@@ -60,9 +61,7 @@ package struct ClusterAdminClient: Sendable {
             }
             guard version.status == 200 else { return version }
             guard (try? version.decoded(as: VersionDocument.self))?.reviewsChanges == true else {
-                throw .notSent(
-                    "its version of gwnode cannot review a change; upgrade it, or use neither strict mode nor --dry-run"
-                )
+                throw .notSent("it runs a version before \(Release.previousVersion); upgrade it first")
             }
             return try exchange(request, address)
         }
@@ -98,26 +97,6 @@ package struct ClusterAdminClient: Sendable {
         }
         if let withoutQuorum { return withoutQuorum }
         throw refusal ?? unreachable(failures)
-    }
-
-    /// Returns a copy of this client without the nodes whose version predates feature levels, because those nodes
-    /// silently ignore unknown request parameters.
-    package func excludingOldNodes(for feature: String) throws(CommandError) -> ClusterAdminClient {
-        var oldNodes: [String] = []
-        let newNodes = addresses.filter { address in
-            guard let status = try? targeting(address).status(.stale) else { return true }
-            if status.featureLevel == nil { oldNodes.append("\(address)") }
-            return status.featureLevel != nil
-        }
-        guard !newNodes.isEmpty else {
-            throw CommandError(
-                .failure,
-                "\(oldNodes.joined(separator: ", ")): this node runs an older version of gwnode, which has no \(feature); upgrade it first"
-            )
-        }
-        var client = self
-        client.addresses = newNodes
-        return client
     }
 
     /// Tries the nodes in order until one executes `request`. A request that may already have been executed is retried

@@ -99,13 +99,8 @@ extension FilesDocument {
 
 extension ClusterAdminClient {
     /// Returns the query that selects a part, or an empty one for nil.
-    ///
-    /// An older node would ignore that query and act on the main file, so this first makes a request that it refuses.
-    func query(selecting part: String?) throws(CommandError) -> [String] {
-        guard let part else { return [] }
-        let query = ["part=\(PercentEncoding.encode(part))"]
-        _ = try parts(query)
-        return query
+    func query(selecting part: String?) -> [String] {
+        part.map { part in ["part=\(PercentEncoding.encode(part))"] } ?? []
     }
 
     fileprivate func mainFileUnlessForbidden() throws(CommandError) -> [UInt8]? {

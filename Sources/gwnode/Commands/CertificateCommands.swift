@@ -64,7 +64,7 @@ struct CertificatesRestoreCommand: Command {
         name: "certificates restore", section: .secure,
         operands: "NAME", operandCount: 1...1, options: OptionSyntax.access + OptionSyntax.approval,
         summary: "Restores the certificate that was last replaced.",
-        details: "From feature level 5, the cluster keeps one earlier version. A second restore undoes the first.",
+        details: "The cluster keeps one earlier version. A second restore undoes the first.",
         examples: [("gwnode certificates restore shop", "Undo the last `certificates add shop`")])
 
     private let access: AdminClientOptions

@@ -63,7 +63,7 @@ struct ConfigEditCommand: Command {
     private func current(_ client: ClusterAdminClient) throws(CommandError) -> (
         text: [UInt8], revision: ConfigurationRevision
     ) {
-        let response = try client.send(.get("/v1/config", try client.query(selecting: part)))
+        let response = try client.send(.get("/v1/config", client.query(selecting: part)))
         guard let tag = response.entityTag, let revision = ConfigurationRevision(parsing: tag.dropFirst().dropLast())
         else {
             throw CommandError(.failure, "the node's response has no revision; see `gwnode status`")
@@ -84,7 +84,7 @@ struct ConfigEditCommand: Command {
         throws(CommandError)
     {
         let file = try ConfigurationFileArguments(path: path, part: part).read(for: client)[0]
-        let query = try client.query(selecting: part) + ["name=\(PercentEncoding.encode(path))"] + options.query
+        let query = client.query(selecting: part) + ["name=\(PercentEncoding.encode(path))"] + options.query
         var options = options
         options.ifRevision = revision
         try options.submit(.put("/v1/config", Array(file.source.utf8)).adding(query), as: "Apply \(path)", client)

@@ -34,8 +34,7 @@ struct ConfigShowCommand: Command {
 
     func run() throws(CommandError) {
         let client = try access.makeClient()
-        let response = try fetch(client, try client.query(selecting: part), revision, consistency)
-        // Converting here also works with nodes of older versions.
+        let response = try fetch(client, client.query(selecting: part), revision, consistency)
         let json = asJSON ? (try? JSON5Parser.parse(response.body))?.jsonText : nil
         if asJSON, json == nil {
             throw CommandError(.failure, "the node's response is not JSON5; omit --format to see it")
@@ -98,13 +97,12 @@ struct ConfigApplyCommand: Command {
     }
 
     func run() throws(CommandError) {
-        var client = try access.makeClient()
+        let client = try access.makeClient()
         let files = try input.read(for: client, approval: options.approval)
         let request: AdminClientRequest
         if files.count == 1, !options.prunes {
-            if options.message != nil, input.part == nil { client = try client.excludingOldNodes(for: "--message") }
             let query =
-                try client.query(selecting: input.part) + ["name=\(PercentEncoding.encode(files[0].displayName))"]
+                client.query(selecting: input.part) + ["name=\(PercentEncoding.encode(files[0].displayName))"]
             request = .put(target("/v1/config", query + options.query), Array(files[0].source.utf8))
         } else {
             let others = Set(try client.parts().parts.map(\.name)).subtracting(files.map(\.name)).sorted()
@@ -142,7 +140,7 @@ struct ConfigHistoryCommand: Command {
     func run() throws(CommandError) {
         let client = try options.access.makeClient()
         let request = AdminClientRequest.get(
-            "/v1/config/history", try client.query(selecting: part), options.consistency)
+            "/v1/config/history", client.query(selecting: part), options.consistency)
         let history = try client.send(expecting: HistoryDocument.self, request)
         options.format.write(history, or: ConfigurationHistoryFormatter.table(history).text)
     }
@@ -250,7 +248,7 @@ struct ConfigRollbackCommand: Command {
 
     func run() throws(CommandError) {
         let client = try access.makeClient()
-        let path = target("/v1/config/rollback", try client.query(selecting: part))
+        let path = target("/v1/config/rollback", client.query(selecting: part))
         let request = AdminClientRequest.post(path, json: RollbackDocument(revision: revision?.number))
         guard let response = try approval.send(request.conditional(on: ifRevision), as: "Roll back", client) else {
             return
@@ -304,7 +302,7 @@ struct ConfigRemoveCommand: Command {
     func run() throws(CommandError) {
         let client = try access.makeClient()
         try options.submit(
-            .delete(target("/v1/config", try client.query(selecting: part) + options.query)),
+            .delete(target("/v1/config", client.query(selecting: part) + options.query)),
             as: "Remove the part \(part)", client)
     }
 }

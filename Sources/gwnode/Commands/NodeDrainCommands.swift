@@ -47,8 +47,8 @@ struct NodeDrainCommand: Command {
         let member = try client.member(node)
         let name = "\(printable(member.name)) (\(member.id))"
         let before = try client.status()
-        let letsConnectionsRun: Bool =
-            timeout == Nanoseconds.zero ? false : try canLetConnectionsRun(of: member, before)
+        let letsConnectionsRun: Bool = timeout != Nanoseconds.zero
+        if letsConnectionsRun { warnIfNotForwarding(member, before) }
         guard try approval.approve(.drain(member, before), as: "Drain \(name)") else { return }
         let path = "/v1/members/\(member.id)/drain"
         try approval.sendApproved(.put("\(path)?wait=\(letsConnectionsRun)", []), client)
@@ -96,28 +96,11 @@ struct NodeDrainCommand: Command {
         if let drained = last.nodes.first(where: { $0.id == member.id }) { warnIfUnsafe(drained, last) }
     }
 
-    /// Returns whether the cluster has the feature level for that or can rise to it, and says why connections will be
-    /// cut otherwise. The drain goes ahead without `--wait`, because a member that is down must not prevent it.
-    private func canLetConnectionsRun(of member: StatusDocument.Node, _ status: StatusDocument) throws(CommandError)
-        -> Bool
-    {
-        let needed: Int = Int(FeatureLevel.fourth.rawValue)
-        let hasLevel: Bool = (status.featureLevel ?? 0) >= needed
-        let lacking: [String] = status.nodes.filter { node in
-            !hasLevel && (!node.alive || (node.featureLevel ?? 0) < needed)
-        }.map(\.name)
-        let reason: String =
-            "feature level \(needed); start or upgrade \(printable(lacking.joined(separator: ", "))) first"
-        if waits, !lacking.isEmpty { throw CommandError(.failure, "--wait needs \(reason), or drain without it") }
-        guard member.alive, status.leadsOrHoldsAddress(member.id) || member.ownedConnectionsText != nil else {
-            return lacking.isEmpty
-        }
-        if member.forwarding == nil || member.forwarding?.obstacle != nil {
-            Terminal.writeNotice("\(printable(member.name)) does not forward connections, so moveTimeout applies")
-        } else if !lacking.isEmpty {
-            Terminal.writeNotice("moveTimeout applies, because letting connections run needs \(reason)")
-        }
-        return lacking.isEmpty
+    private func warnIfNotForwarding(_ member: StatusDocument.Node, _ status: StatusDocument) {
+        guard member.alive, status.leadsOrHoldsAddress(member.id) || member.ownedConnectionsText != nil,
+            member.forwarding == nil || member.forwarding?.obstacle != nil
+        else { return }
+        Terminal.writeNotice("\(printable(member.name)) does not forward connections, so moveTimeout applies")
     }
 
     /// Shows the progress of the drain, and returns the status in which it has finished.
@@ -169,10 +152,6 @@ struct NodeDrainCommand: Command {
     private func warnIfUnsafe(_ node: StatusDocument.Node, _ status: StatusDocument) {
         if node.drain?.safeToSwitchOff == false, let warning = ForwardingFormatter.drain(of: node, status) {
             Terminal.writeNotice(printable(warning))
-        } else if node.alive, node.drained, node.drain == nil, node.featureLevel ?? 0 >= FeatureLevel.fourth.rawValue {
-            Terminal.writeNotice(
-                "an older node has answered, which cannot see whether \(printable(node.name)) still serves connections; "
-                    + "run `gwnode status` there before you switch it off")
         }
     }
 }

@@ -28,7 +28,7 @@ struct RoutesCommand: Command {
 
     func run() throws(CommandError) {
         let client = try access.makeClient()
-        let request = AdminClientRequest.get("/v1/routes", try client.query(selecting: part), consistency)
+        let request = AdminClientRequest.get("/v1/routes", client.query(selecting: part), consistency)
         let routes = try client.send(expecting: RoutesDocument.self, request)
         format.write(routes, or: RouteListFormatter.table(routes).text)
     }
@@ -97,7 +97,7 @@ struct ExplainCommand: Command {
         let document: ExplanationDocument
         do throws(CommandError) {
             var call = AdminClientRequest.get(
-                "/v1/explain", query + (try client.query(selecting: input.part)), options.consistency)
+                "/v1/explain", query + (client.query(selecting: input.part)), options.consistency)
             if !files.isEmpty { call = .post(call.target, json: FilesDocument(files)) }
             document = try client.send(expecting: ExplanationDocument.self, call)
         } catch {

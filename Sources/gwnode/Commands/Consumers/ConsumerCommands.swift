@@ -136,7 +136,7 @@ struct ConsumersSignOutCommand: Command {
         details: """
             NAME is the consumer as the access log shows it: the auth provider, a slash and the value of its \
             `consumerClaim`. To keep the person from signing in again, first disable their account at the issuer. \
-            Their WebSockets and streams are closed; below feature level 5, those that have migrated stay open.
+            Their WebSockets and streams are closed.
             """,
         examples: [
             ("gwnode consumers sign-out staff/anna", "End the sessions of anna"),

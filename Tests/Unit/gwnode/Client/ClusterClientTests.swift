@@ -61,19 +61,6 @@ private let write = AdminClientRequest(method: .put, target: "/v1/config", timeo
         #expect(try alone.client.status() == isolated)
     }
 
-    /// An older node would ignore the option that it does not know, and report success.
-    @Test func skipsNodesThatLackRequiredFeature() throws {
-        var old = try SampleStatus.healthy()
-        old.featureLevel = nil
-        var new = old
-        new.featureLevel = 1
-        let mixed = ScriptedNodes([one: document(old), two: document(new)])
-        _ = try mixed.client.excludingOldNodes(for: "--message").status()
-        #expect(mixed.contacted == [one, two, two])
-        let none = ScriptedNodes([one: document(old), two: document(old)])
-        #expect(throws: CommandError.self) { try none.client.excludingOldNodes(for: "--message") }
-    }
-
     @Test func unreachableErrorListsEveryNode() {
         let nodes = ScriptedNodes([one: .failure(.notSent("refused")), two: response(200, Array("<html>".utf8))])
         let failure = #expect(throws: CommandError.self) { try nodes.client.status() }

@@ -16,7 +16,7 @@ package enum ClusterStatusFormatter {
         lines += ClusterProblemFormatter.omission(of: verdict.omittedProblems ?? 0)
         if !lines.isEmpty { lines.append("") }
         lines += wrapped(headline(status), to: limit)
-        lines += featureLevel(status).flatMap { wrapped($0, to: limit) }
+        lines += upgrade(status).flatMap { wrapped($0, to: limit) }
         lines += failover(status, limit: limit)
         if let lease = status.longLease {
             lines += wrapped("lease: 2 s since \(lease.since), because \(lease.summary)", to: limit)
@@ -46,10 +46,11 @@ package enum ClusterStatusFormatter {
         return lines.map { $0 + "\n" }.joined()
     }
 
-    static func featureLevel(_ status: StatusDocument) -> [String] {
-        guard let level = status.featureLevel else { return [] }
+    /// Says where an upgrade stands, until its way back has ended.
+    static func upgrade(_ status: StatusDocument) -> [String] {
+        guard status.featureLevel == Int(FeatureLevel.ofPreviousRelease.rawValue) else { return [] }
         let waiting = status.olderMembers.map { "; newer features wait for \($0.joined(separator: ", "))" } ?? ""
-        return ["feature level \(level)\(waiting)"]
+        return ["upgrade: the way back to \(Release.previousVersion) is open\(waiting)"]
     }
 
     private static func loads(_ status: StatusDocument, ofAllNodes: Bool) -> [String] {

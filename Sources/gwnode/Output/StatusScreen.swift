@@ -118,10 +118,7 @@ package struct StatusScreen {
     private static func notes(of status: StatusDocument) -> [String] {
         var notes = ForwardingFormatter.lines(status) + status.upstreams.compactMap(ClusterStatusFormatter.queue)
         notes += (status.differingFiles ?? []).map(\.summary)
-        // An unreachable node holds the level back too, but that is the least of its effects.
-        if status.olderMembers != nil, status.nodes.allSatisfy(\.alive) {
-            notes += ClusterStatusFormatter.featureLevel(status)
-        }
+        notes += ClusterStatusFormatter.upgrade(status)
         if let lease = status.longLease { notes.append("lease: 2 s, because \(lease.summary)") }
         return notes
     }

@@ -8,7 +8,7 @@ const nodesPage = {
     problemCount: () =>
         state.status.nodes.filter(node => !node.alive || node.cannotServe || node.problems.length > 0).length,
     view: () => {
-        const { nodes, term, quorum, featureLevel, olderMembers, anycast, failover, longLease } = state.status;
+        const { nodes, term, quorum, olderMembers, anycast, failover, longLease } = state.status;
         const found = search(nodes, state.location.query, node => [
             node.name,
             node.role,
@@ -22,13 +22,12 @@ const nodesPage = {
                 ["Nodes up", `${nodes.filter(node => node.alive).length} of ${nodes.length}`],
                 ["Quorum", quorum ? "yes" : h("span.bad", "no")],
                 ["Term", term],
-                ["Feature level", featureLevel],
             ]),
             failover && h("section.card", failoverLine(failover), longLease && longLeaseLine(longLease)),
             olderMembers &&
                 h(
                     "section.card",
-                    olderMembers.map(reason => h("p.empty.warn", reason)),
+                    olderMembers.map(member => h("p.empty.warn", `Newer features wait for ${member}`)),
                 ),
             h(
                 "ul.nodes",

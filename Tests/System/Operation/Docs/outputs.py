@@ -3,8 +3,8 @@
 import re
 
 ELLIPSIS = "…"
-# Statuses, the feature level and servers that are not interchangeable must match exactly.
-EXACT = r"feature level \d+|HTTP/[\d.]+ \d{3}|^[1-5]\d\d\b(?![.,])|\bweb[34]\b|\b192\.0\.2\.2[3-9]\b"
+# Statuses and servers that are not interchangeable must match exactly.
+EXACT = r"HTTP/[\d.]+ \d{3}|^[1-5]\d\d\b(?![.,])|\bweb[34]\b|\b192\.0\.2\.2[3-9]\b"
 VARIABLE = r"\b[0-9a-f]{8,}\b|\d+(?:\.\d+)?"
 WORD = re.compile(f"({EXACT})|{VARIABLE}")
 # A busy test machine makes `gwnode status` warn of slow nodes.

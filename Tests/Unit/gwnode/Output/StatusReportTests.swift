@@ -58,10 +58,13 @@ import gwnode
         return status
     }
 
-    @Test func theFeatureLevelIsShownWithoutOlderNodes() throws {
+    @Test func anUpgradeIsShownUntilItsWayBackHasEnded() throws {
         var status = try SampleStatus.healthy()
-        status.featureLevel = 2
-        #expect(ClusterStatusFormatter.text(status, coloured: false).contains("\nfeature level 2\n"))
+        status.featureLevel = 5
+        let line = "\nupgrade: the way back to 0.4.0 is open\n"
+        #expect(ClusterStatusFormatter.text(status, coloured: false).contains(line))
+        status.featureLevel = 6
+        #expect(!ClusterStatusFormatter.text(status, coloured: false).contains("upgrade"))
     }
 
     @Test func warnsOfAGuardThatCannotKeepTunnels() throws {

@@ -24,7 +24,7 @@ extension Schema where Value == ACMESettings {
             "dns", Schema<DNSChallengeSettings>.dnsChallenge, parts: .refused,
             "Prove control of the names with DNS records (dns-01), as wildcards require: by dynamic updates, or "
                 + "\"hook\" to run the node file's dnsHook. Default: the listeners answer the challenges."
-        ).since(.third).example("{ server: \"192.0.2.53\", keyName: \"acme\", key: \"${secret:tsig}\" }"),
+        ).example("{ server: \"192.0.2.53\", keyName: \"acme\", key: \"${secret:tsig}\" }"),
         .acmeProfile, .ordersPerHour, .privateHosts,
         make: Value.init
     ).rule(
@@ -42,7 +42,7 @@ extension SchemaField where Value == [String] {
         let names = Schema<[String]>.array(
             of: Schema<String>.certificateName.distinct(), count: 1...GatewayLimits.managedNames)
         return .optional(
-            "names", names.requiring(.third) { $0.count > GatewayLimits.legacyManagedNames }, default: [],
+            "names", names, default: [],
             parts: .refused,
             "Host names to get certificates for, one certificate each. A wildcard needs dns, and shares its certificate "
                 + "with its apex if both are listed. Default: the public hosts of the listener's routes, including "
@@ -56,7 +56,7 @@ extension SchemaField where Value == String? {
         .optional(
             "profile", Schema<String>.token("a profile name"), parts: .refused,
             "Certificate profile to ask for, among those that the ACME server lists. Default: the server's choice."
-        ).since(.third).example("\"shortlived\"")
+        ).example("\"shortlived\"")
     }
 }
 
@@ -66,7 +66,7 @@ extension SchemaField where Value == Bool {
             "privateHosts", .boolean, default: false, parts: .refused,
             "Also get certificates for the routes' private hosts, such as app.internal. A top-level acme beside "
                 + "listeners turns this on if it has directory and authority."
-        ).since(.fifth)
+        )
     }
 }
 
@@ -76,7 +76,7 @@ extension SchemaField where Value == Int? {
             "ordersPerHour", Schema<Int>.integer(1...100_000), parts: .refused,
             "No new order is placed while the cluster has placed this many within the last hour. "
                 + "Default: \(ACMESettings.defaultOrdersPerHour)."
-        ).since(.third).example("100")
+        ).example("100")
     }
 }
 

@@ -7,7 +7,7 @@ extension SchemaField where Value == Bool {
             "anycast", .boolean, default: false, parts: .refused,
             "Let every fit node hold every virtual address, with or without a quorum, so that the routers distribute "
                 + "the clients. Connections do not survive a change of routes. Needs the provider \"routed\"."
-        ).since(.third)
+        )
     }
 }
 

@@ -6,7 +6,7 @@ extension SchemaField where Value == BackendHTTP2Settings {
         .optional(
             "http2", .backendHTTP2, default: .standard, parts: .allowed,
             "Settings for HTTP/2 connections to the backends."
-        ).since(.third)
+        )
     }
 }
 

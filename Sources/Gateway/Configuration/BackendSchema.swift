@@ -55,18 +55,13 @@ extension Schema where Value == HostPort {
     static var backendAddress: Schema {
         let expected =
             "an address and port such as \"192.0.2.10:8080\", \"[2001:db8::10]:8080\" or \"app.internal:8080\""
-        let parsed = text(expected) { text throws(SchemaValueError) in
+        return text(expected) { text throws(SchemaValueError) in
             if text.contains("://") { return try HTTPURL(backend: text).hostPort }
             guard let parsed = HostPort(parsing: text, allowingTrailingDot: true) else {
                 throw SchemaValueError(message: "\(quoted(text)) is not an address and port", hint: "use \(expected)")
             }
             return parsed
         }
-        return Schema(parsed.shape, write: parsed.write) { node, reader in
-            let parsed = parsed.read(node, &reader)
-            if let parsed, parsed.numericAddress == nil { reader.requireLevel(.second) }
-            return parsed
-        }.requiring(.third) { $0.host.hasSuffix(".") }
     }
 }
 
@@ -81,7 +76,7 @@ extension Schema where Value == String {
                 throw SchemaValueError(message: "\(quoted(text)) is not an SRV service name", hint: "use \(expected)")
             }
             return text.lowercased()
-        }.requiring(.third) { $0.hasSuffix(".") || !Self.hasServiceAndProtocol($0) }
+        }
     }
 
     private static func hasServiceAndProtocol(_ name: String) -> Bool {
@@ -105,7 +100,7 @@ extension SchemaField where Value == String {
             "service", .serviceName.distinct(), parts: .within([.backends]),
             "SRV name to use instead of address. The SRV records supply the hosts, ports and weights. "
                 + "Records with the lowest priority value get the requests; the others are backups."
-        ).since(.second)
+        )
     }
 }
 

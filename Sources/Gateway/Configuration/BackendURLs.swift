@@ -100,7 +100,6 @@ enum BackendURLs {
                         if usesTLS && !hasTLSKey { reportMixedSchemes(at: backend, &reader) }
                         return
                     }
-                    reader.noteAlternativeSpelling()
                     // The address schema reports an invalid URL.
                     guard let url = try? HTTPURL(backend: text) else { return }
                     if usesTLS && !url.isHTTPS { reportMixedSchemes(at: backend, &reader) }

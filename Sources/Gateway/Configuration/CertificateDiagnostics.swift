@@ -112,17 +112,9 @@ extension GatewayConfiguration {
 
     private var tooManyNamesWarning: String? {
         let count = wantedNames().count
-        if count > GatewayLimits.managedNames {
-            return
-                "there are \(count) names, but only the first \(GatewayLimits.managedNames) get certificates; use wildcards"
-        }
-        let raisesLevel = listeners.compactMap(\.tls?.acme).contains {
-            $0.dns != nil || $0.profile != nil || $0.ordersPerHour != nil
-                || $0.names.count > GatewayLimits.legacyManagedNames
-        }
-        guard count > GatewayLimits.legacyManagedNames, !raisesLevel, partGrants.isEmpty else { return nil }
-        return "there are \(count) names, but below feature level 3 only the first \(GatewayLimits.legacyManagedNames) "
-            + "get certificates; set ordersPerHour, which raises the level"
+        guard count > GatewayLimits.managedNames else { return nil }
+        return
+            "there are \(count) names, but only the first \(GatewayLimits.managedNames) get certificates; use wildcards"
     }
 
     /// Returns a warning if the listener has no name to certify, or lists names that are not public and so get no ACME

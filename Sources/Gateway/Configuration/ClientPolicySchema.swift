@@ -12,7 +12,7 @@ extension Schema where Value == ClientPolicy {
             "halfClose", .choice, default: ClientHalfClosePolicy.abort, parts: .refused,
             "What to do if a client half-closes its connection before the response. \"abort\": cancel the request. "
                 + "\"allow\": complete the request and send the response."
-        ).since(.second),
+        ),
         make: { limits, timeouts, networks, header, halfClose in
             ClientPolicy(
                 limits: limits, timeouts: timeouts,
@@ -24,7 +24,7 @@ extension Schema where Value == ClientPolicy {
 extension Schema where Value == ClientLimits {
     fileprivate static let clientLimits = object(
         .optional(
-            "headBytes", .size(1024...HeadLimits.maximumBytes).requiring(.second, above: HeadLimits.standardBytes),
+            "headBytes", .size(1024...HeadLimits.maximumBytes),
             default: HeadLimits.standard.bytes, parts: .refused,
             "Maximum size of the request line and headers. Larger requests get 431. Values above 32768 cost extra memory."
         ),
@@ -34,7 +34,7 @@ extension Schema where Value == ClientLimits {
             "Maximum size of the request line, and so of the URL. Longer ones get 414. RFC 9112 advises at least 8000."
         ),
         .optional(
-            "fields", .integer(16...HeadLimits.maximumFields).requiring(.second, above: HeadLimits.standardFields),
+            "fields", .integer(16...HeadLimits.maximumFields),
             default: HeadLimits.standard.fields, parts: .refused,
             "Maximum number of request headers. Requests with more get 431."),
         .optional(
@@ -47,12 +47,12 @@ extension Schema where Value == ClientLimits {
             "responseHeadBytes", .size(HeadLimits.standardBytes...HeadLimits.maximumBytes),
             default: HeadLimits.standardBytes, parts: .refused,
             "Maximum size of a response's headers, and of its HTTP/2 trailers. If a backend exceeds it, the client gets 502."
-        ).since(.second),
+        ),
         .optional(
             "responseFields", .integer(HeadLimits.standardFields...HeadLimits.maximumFields),
             default: HeadLimits.standardFields, parts: .refused,
             "Maximum number of response headers. If a backend exceeds it, the client gets 502."
-        ).since(.second),
+        ),
         streamsPerConnection, streamWindowBytes,
         make: {
             bytes, requestLineBytes, fields, bodyBytes, connections, responseBytes, responseFields, streams, window in
@@ -71,7 +71,7 @@ extension Schema where Value == ClientLimits {
             "streamsPerConnection", .integer(1...HTTP2Limits.maxStreamsPerConnection),
             default: HTTP2Limits.standard.streamsPerConnection, parts: .refused,
             "Maximum concurrent requests, gRPC calls and WebSockets on one HTTP/2 connection."
-        ).since(.third)
+        )
     }
 
     private static var streamWindowBytes: SchemaField<Int> {
@@ -79,23 +79,23 @@ extension Schema where Value == ClientLimits {
             "streamWindowBytes", .size((64 << 10)...HTTP2Limits.maxStreamWindowBytes),
             default: HTTP2Limits.standard.streamWindowBytes, parts: .refused,
             "Size to which the flow-control window of an upload over HTTP/2 grows."
-        ).since(.third)
+        )
     }
 }
 
 extension Schema where Value == ClientTimeouts {
     fileprivate static let clientTimeouts = object(
         timeoutField(
-            "head", releasedMaximum: .seconds(600), default: Value.standard.requestHead,
+            "head", default: Value.standard.requestHead,
             "Timeout for receiving the request headers, including the TLS handshake."),
         timeoutField(
-            "body", releasedMaximum: .seconds(3600), default: Value.standard.requestBody,
+            "body", default: Value.standard.requestBody,
             "Period over which minimumBytesPerSecond is measured for request bodies."),
         timeoutField(
-            "keepAlive", releasedMaximum: .seconds(86_400), default: Value.standard.keepAlive,
+            "keepAlive", default: Value.standard.keepAlive,
             "How long an idle client connection stays open. Behind a load balancer, set it above that idle timeout."),
         timeoutField(
-            "write", releasedMaximum: .seconds(3600), default: Value.standard.write,
+            "write", default: Value.standard.write,
             "Period over which minimumBytesPerSecond is measured for responses."),
         tunnelTimeout,
         .optional(
@@ -109,16 +109,16 @@ extension Schema where Value == ClientTimeouts {
 
     private static var tunnelTimeout: SchemaField<Nanoseconds> {
         .optional(
-            "tunnel", .longTimeout(from: .milliseconds(100), releasedMaximum: .seconds(86_400)),
+            "tunnel", .longTimeout(from: .milliseconds(100)),
             default: Value.standard.tunnel, parts: .refused,
             "Idle timeout for WebSockets and other upgraded connections.")
     }
 
     private static func timeoutField(
-        _ key: String, releasedMaximum: Nanoseconds, default defaultValue: Nanoseconds, _ documentation: String
+        _ key: String, default defaultValue: Nanoseconds, _ documentation: String
     ) -> SchemaField<Nanoseconds> {
         .optional(
-            key, .longTimeout(from: .milliseconds(100), releasedMaximum: releasedMaximum, since: .fourth),
+            key, .longTimeout(from: .milliseconds(100)),
             default: defaultValue, parts: .refused, documentation)
     }
 }

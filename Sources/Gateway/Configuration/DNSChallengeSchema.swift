@@ -21,7 +21,7 @@ extension Schema where Value == DNSChallengeSettings {
             DNSChallengeSettings(
                 keys.updateProvider ?? .hook, checkServers: keys.checkServers, wait: keys.wait, timeout: keys.timeout)
         }
-        .orShorthand(Schema<HookKeyword>.choice, since: .third) { _ in DNSChallengeSettings(.hook) }
+        .orShorthand(Schema<HookKeyword>.choice) { _ in DNSChallengeSettings(.hook) }
 }
 
 private enum HookKeyword: String, CaseIterable {

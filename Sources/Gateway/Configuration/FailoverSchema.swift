@@ -17,7 +17,7 @@ extension SchemaField where Value == TunnelClosingDelay? {
             "closeConnectionsAfter", delay, parts: .allowed,
             "When to close the TCP connections and WebSockets of a backend that is down, disabled or replaced. "
                 + "Default: at once, but WebSockets only with the algorithm \"failover\"."
-        ).since(.third).example("\"30s\"")
+        ).example("\"30s\"")
     }
 }
 

@@ -13,14 +13,14 @@ extension FastCGISettings {
         .optional(
             "root", Schema<String>.absoluteDirectory, parts: .allowed,
             "With FastCGI: the directory of the scripts, as the backends see it. Default: the root of the route's files."
-        ).since(.fourth).example("\"/var/www/html\"")
+        ).example("\"/var/www/html\"")
     }
 
     private static var scriptField: SchemaField<String> {
         .optional(
             "script", Schema<String>.pathBelowRoot, default: indexScript, parts: .allowed,
             "With FastCGI: the script for requests that name neither a file nor another script."
-        ).since(.fourth)
+        )
     }
 
     private static var onlyScriptField: SchemaField<Bool> {
@@ -28,7 +28,6 @@ extension FastCGISettings {
             "onlyScript", .boolean, default: false, parts: .allowed,
             "With FastCGI: run no script but that one, even if it exists."
         )
-        .since(.fourth)
     }
 
     private static var parametersField: SchemaField<[Parameter]> {
@@ -42,14 +41,14 @@ extension FastCGISettings {
         let parameters: Schema<[Parameter]> = entries.map(write: { _ in "{}" }) { entries in
             entries.map { Parameter(name: $0.key, value: $0.value) }
         }
-        let checked = parameters.requiring(.fifth) { parameters in parameters.contains { $0.template != nil } }.warning(
+        let checked = parameters.warning(
             unless: { !$0.contains(where: \.hasUnreplacedPlaceholder) },
             message: "a value has a name in braces that is not replaced here, so all of it is sent as it stands",
             hint: "use placeholders such as {rest} and {host}, in values without secrets")
         return .optional(
             "parameters", checked, default: [], parts: .allowed,
             "With FastCGI: further variables, which also replace the gateway's own. Values may have placeholders."
-        ).since(.fourth).example("{ APP_ENV: \"prod\" }")
+        ).example("{ APP_ENV: \"prod\" }")
     }
 }
 
@@ -91,7 +90,7 @@ extension Schema where Value == GatewayConfiguration {
                     reader.inside(index: index) { reader in
                         if let error { reader.report(at: source.offset, error.message, error.hint) }
                         if let bypass {
-                            return reader.report(since: .sixth, at: source.offset, bypass.message, bypass.hint)
+                            return reader.report(as: .unsafeSetting, at: source.offset, bypass.message, bypass.hint)
                         }
                         for warning in warnings { reader.warn(at: source.offset, warning.message, warning.hint) }
                     }

@@ -135,7 +135,7 @@ extension Schema where Value == GatewayConfiguration {
             message: "there are more than \(GatewayLimits.kubernetesServices) Kubernetes Services",
             hint: "let routes share upstreams"
         ).rule(
-            since: .third, at: "upstreams",
+            as: .invalidUnlessStored, at: "upstreams",
             { $0.upstreams.reduce(0) { $0 + $1.backends.count } <= GatewayLimits.backends },
             message: "there are more than \(GatewayLimits.backends) backends, which a cluster cannot store",
             hint: "let routes share upstreams"
@@ -153,7 +153,7 @@ extension Schema where Value == GatewayConfiguration {
             message:
                 "a route has more than \(GatewayLimits.concurrencyLimitsPerRequest) rate limits that set concurrent",
             hint: "remove some, or list the consumers of one in exceptConsumers of another"
-        ).requiringLevelForConcurrencyLimits.rule(
+        ).rule(
             at: "routes", \.hasAtMostOneSignInProviderPerRoute,
             message: "a route has several auth providers of the type \"forward\" or \"oidc\"",
             hint: "keep only one of them"
@@ -170,7 +170,7 @@ extension Schema where Value == GatewayConfiguration {
             at: "upstreams", \.neverCombinesHedgingWithSticky,
             message: "hedgeDelay and sticky cannot be combined", hint: "remove one of them"
         ).rule(
-            since: .sixth, at: "routes", \.restrictsSignInRoutesBeyondEmail,
+            as: .unsafeSetting, at: "routes", \.restrictsSignInRoutesBeyondEmail,
             message:
                 "a route with an \"oidc\" provider has no rule but email_verified, iss or aud, which nearly every account meets",
             hint: "set consumers on the route, or another claim or allowAnyUser: true on the provider"
@@ -195,7 +195,7 @@ extension SchemaField where Value == ACMESettings? {
             "Serve HTTPS with ACME certificates: adds the listener https on port 443, and redirects port 80 to it. "
                 + "Beside listeners, it redirects only the hosts that have a certificate. Takes the same keys as a "
                 + "listener's tls.acme."
-        ).since(.second).documentedElsewhere.example("{ email: \"ops@example.org\" }")
+        ).documentedElsewhere.example("{ email: \"ops@example.org\" }")
     }
 }
 
@@ -207,7 +207,7 @@ extension SchemaField where Value == [String] {
             default: [], parts: .allowed,
             "Named sets of route settings that routes can share. Each has a name and any of "
                 + InheritableRouteSettings.keyList + "."
-        ).since(.second).definingNames.documentedElsewhere.example("[{ name: \"api\", cors: true, retries: 0 }]")
+        ).definingNames.documentedElsewhere.example("[{ name: \"api\", cors: true, retries: 0 }]")
     }
 }
 
@@ -216,6 +216,6 @@ extension SchemaField where Value == InheritableRouteSettings {
         .optional(
             "routeDefaults", InheritableRouteSettings.defaultsSchema, default: .none, parts: .refused,
             "Default settings for all routes. Takes the same keys as a policy, except name."
-        ).since(.second).documentedElsewhere.example("{ securityHeaders: true }")
+        ).documentedElsewhere.example("{ securityHeaders: true }")
     }
 }

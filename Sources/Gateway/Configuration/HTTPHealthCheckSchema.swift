@@ -30,8 +30,7 @@ enum HTTPHealthCheckSchema {
             if let method = methods.first(where: { $0.token == text }) { return method }
             throw SchemaValueError(message: "\(quoted(text)) is not a method for checks", hint: "use \(expected)")
         }
-        return .optional("method", schema, default: defaults.method, parts: .allowed, "Method of the request.").since(
-            .fourth)
+        return .optional("method", schema, default: defaults.method, parts: .allowed, "Method of the request.")
     }
 
     private static var path: SchemaField<String> {
@@ -54,8 +53,8 @@ enum HTTPHealthCheckSchema {
         let headers: Schema<[HealthCheck.Header]> = entries.map(write: { _ in "{}" }) { entries in
             entries.map { HealthCheck.Header(name: $0.key, value: $0.value) }
         }
-        return .optional("headers", headers, default: [], parts: .allowed, "Further headers of the request.")
-            .since(.fourth).example(#"{ "X-Forwarded-Proto": "https" }"#)
+        return .optional("headers", headers, default: [], parts: .allowed, "Further headers of the request.").example(
+            #"{ "X-Forwarded-Proto": "https" }"#)
     }
 
     @Sendable private static func isAllowedInHeader(_ text: SecretText) -> Bool {
@@ -71,13 +70,12 @@ enum HTTPHealthCheckSchema {
     }
 
     private static var statuses: SchemaField<[ClosedRange<Int>]> {
-        let status = Schema<ClosedRange<Int>>.statuses.preprocessed { node, reader in
+        let status = Schema<ClosedRange<Int>>.statuses.preprocessed { node, _ in
             guard case .number(let number) = node.content else { return node }
-            reader.requireLevel(.fourth)
             return JSON5Value(content: .string(number.literal), offset: node.offset, end: node.end)
         }
         return .optional(
-            "statuses", .oneOrMore(status, upTo: 32, since: .fourth), default: defaults.statuses, parts: .allowed,
+            "statuses", .oneOrMore(status, upTo: 32), default: defaults.statuses, parts: .allowed,
             "Status codes that count as healthy."
         ).example(#"["200-299", "401"]"#)
     }
@@ -86,6 +84,6 @@ enum HTTPHealthCheckSchema {
         .optional(
             "expect", Schema<[UInt8]>.expectedBytes, parts: .allowed,
             "Text or bytes that the first 16 KiB of the response body must contain. Default: any body."
-        ).since(.fourth).example(#""ready""#)
+        ).example(#""ready""#)
     }
 }

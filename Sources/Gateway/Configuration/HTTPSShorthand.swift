@@ -18,12 +18,8 @@ struct HTTPSShorthand {
         }
         members.removeAll { keys.contains($0.key) }
         let shorthand = HTTPSShorthand(origin: first.value)
-        if tls.contains(where: { $0.key == "certificates" }) {
-            reader.inside(key: "certificates") { $0.requireLevel(.fifth) }
-        }
         if let index = members.firstIndex(where: { $0.key == "listeners" }) {
             reader.inside(key: first.key) { reader in
-                reader.requireLevel(.fifth)
                 guard let own = members[index].value.elements else { return }
                 if let conflict = conflict(with: own) {
                     return reader.report(at: first.keyOffset, conflict.message, conflict.hint)

@@ -43,19 +43,16 @@ extension Schema where Value == HealthCheck? {
     private static let grpc = check(
         SchemaFieldGroup(service) { .grpc(HealthCheck.GRPCProbe(service: $0)) }, defaults: .application
     )
-    .requiring(.second)
 
-    private static let mysql = check(SchemaFieldGroup(mysqlUser) { .mysql(user: $0) }).requiring(.fourth)
-        .requiring(.fifth) { check in check?.tls != nil }
+    private static let mysql = check(SchemaFieldGroup(mysqlUser) { .mysql(user: $0) })
 
     private static let postgresql = check(
         SchemaFieldGroup(postgresqlUser, database) { .postgresql(user: $0, database: $1) }
-    ).requiring(.fourth).withoutTLS
+    ).withoutTLS
 
     private static let program = check(
         SchemaFieldGroup(programName) { .program($0) }, defaults: HealthCheck(timeout: .seconds(5))
-    )
-    .requiring(.fourth).withoutTLS
+    ).withoutTLS
 
     private var withoutTLS: Schema {
         rule(
@@ -81,12 +78,7 @@ extension Schema where Value == HealthCheck? {
         }
         return Schema(object.shape, write: object.write) { node, reader in
             guard case var check?? = object.read(node, &reader) else { return nil }
-            let hasOwnTimeout = node[timeout.key] != nil
             if check.timeout == defaults.timeout { check.lateAfter = defaults.lateAfter }
-            // Older nodes read the file with their own default, so only that can be too long for them.
-            if (hasOwnTimeout ? check.timeout : HealthCheck.releasedTimeout) > check.interval {
-                reader.requireLevel(.fourth)
-            }
             return check
         }
     }
@@ -122,7 +114,7 @@ extension Schema where Value == HealthCheck? {
             "port", Schema<UInt16>.port, parts: .allowed,
             "Port to check. The upstream's tls, proxyProtocol and protocol do not apply to it. "
                 + "Default: the backend's port."
-        ).since(.third).example("8008")
+        ).example("8008")
     }
 
     private static var tls: SchemaField<HealthCheck.Security?> {
@@ -131,7 +123,7 @@ extension Schema where Value == HealthCheck? {
         return .optional(
             "tls", security, parts: .allowed,
             "TLS for health checks, with the same keys as the upstream's tls. Default: the upstream's, unless port is set."
-        ).since(.third).documentedElsewhere.example("{ authority: \"/etc/gwnode/backends-ca.crt\" }")
+        ).documentedElsewhere.example("{ authority: \"/etc/gwnode/backends-ca.crt\" }")
     }
 
     private static var lastResort: SchemaField<Bool> {
@@ -139,7 +131,7 @@ extension Schema where Value == HealthCheck? {
             "lastResort", .boolean, default: true, parts: .allowed,
             "While all backends are down, try those whose checks got no response. false: never use a backend that is down. "
                 + "If a listener forwards TCP to the upstream, the default is false for a check with port or a program."
-        ).since(.fifth)
+        )
     }
 
     private static var kindField: SchemaField<HealthCheckKind> {
@@ -175,15 +167,6 @@ extension Schema where Value == HealthCheck? {
         .optional(
             "fall", .integer(1...100), default: value, parts: .allowed,
             "Number of consecutive failed checks that mark a backend down.")
-    }
-
-    /// Returns a schema whose values can only be applied once all nodes support feature level `level`, because older
-    /// gwnode versions cannot read them.
-    private func requiring(_ level: FeatureLevel) -> Schema {
-        Schema(shape, write: write) { node, reader in
-            reader.requireLevel(level)
-            return self.read(node, &reader)
-        }
     }
 }
 

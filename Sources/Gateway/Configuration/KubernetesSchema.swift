@@ -16,7 +16,7 @@ extension SchemaField where Value == KubernetesServicePort {
             "kubernetes", service.distinct(), parts: .within([.namespaces, .backends]),
             "Kubernetes Service to use instead of address. Each ready endpoint becomes a backend. The port is a name "
                 + "or number of the Service, and is optional if it has only one."
-        ).since(.third).example("\"shop/orders:http\"")
+        ).example("\"shop/orders:http\"")
     }
 }
 

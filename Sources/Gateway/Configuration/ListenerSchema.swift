@@ -62,7 +62,7 @@ extension Schema where Value == Listener {
         .optional(
             "ipv6", .boolean, default: true, parts: .refused,
             "Serve IPv6 too. If false, the port stays closed on IPv6 addresses that no node file names in `listen`."
-        ).since(.fifth).example("false")
+        ).example("false")
     }
 
     private static var addresses: SchemaField<[IPAddress]> {
@@ -71,7 +71,7 @@ extension Schema where Value == Listener {
             default: [], parts: .refused,
             "The only addresses on which to serve the listener. Other listeners can use its port on other addresses. "
                 + "Default: the virtual addresses and all addresses of each node."
-        ).since(.fourth).example("[\"192.0.2.10\"]")
+        ).example("[\"192.0.2.10\"]")
     }
 
     private static var tls: SchemaField<ListenerTLS?> {
@@ -92,7 +92,7 @@ extension Schema where Value == Listener {
             "redirectCertifiedTo", Schema<String>.name.reference(to: "listeners[].name", "listener"), parts: .refused,
             "Like redirectTo, but only for the hosts that a certificate of that listener covers. Other hosts and IP "
                 + "addresses are served without TLS."
-        ).since(.fifth)
+        )
     }
 
     private static var proxyProtocolFrom: SchemaField<[IPNetwork]> {
@@ -107,7 +107,7 @@ extension Schema where Value == Listener {
         .optional(
             "clients", Schema<TrustedProxies>.listenerClients, parts: .refused,
             "The proxies to trust on this listener, instead of those in the file's own clients."
-        ).since(.fourth).example("{ trustedProxies: [\"198.51.100.0/24\"] }")
+        ).example("{ trustedProxies: [\"198.51.100.0/24\"] }")
     }
 
     private static var http2: SchemaField<Bool?> {
@@ -115,7 +115,7 @@ extension Schema where Value == Listener {
             "http2", Schema<Bool>.boolean, parts: .refused,
             "Serve HTTP/2. With tls it is negotiated by ALPN; without tls, clients need prior knowledge (h2c). "
                 + "Default: true with tls, otherwise false."
-        ).since(.second)
+        )
     }
 }
 
@@ -129,7 +129,6 @@ extension Schema where Value == ClosedRange<UInt16> {
                 reader.report(at: node.offset, "\(quoted(text)) is not a range of ports", "use \(expected)")
                 return nil
             }
-            reader.requireLevel(.fourth)
             return first...last
         }
     }
@@ -139,7 +138,6 @@ extension SchemaField where Value == [Listener] {
     static var listeners: SchemaField {
         let limit = GatewayConfiguration.Limit.self
         let list = Schema<Value>.array(of: .listener, count: 1...limit.listeners).withDistinctPorts
-            .requiring(.fourth) { $0.count > GatewayConfiguration.Limit.legacyListeners }
             .rule(
                 { listeners in
                     let counts: [Int] = listeners.map { $0.ports.count * max($0.addresses.count, 1) }
@@ -148,7 +146,7 @@ extension SchemaField where Value == [Listener] {
                 message: "there are more than \(limit.listenerPorts) ports, counted once for each of their addresses",
                 hint: "use smaller ranges")
         return .optional("listeners", list, default: [], parts: .refused, "Ports that serve clients.")
-            .required(unless: "acme", "virtualAddresses").optional(since: .fourth)
+            .required(unless: "acme", "virtualAddresses")
     }
 }
 

@@ -14,11 +14,11 @@ extension Schema where Value == ListenerTLS {
             "certificateDirectory", Schema<String>.absolutePath, parts: .refused,
             "Directory with further certificates, on every node. Each NAME.pem or NAME.crt has its key in the same "
                 + "file or in NAME.key. Files can be added and removed at any time."
-        ).since(.fourth).example("\"/etc/gwnode/certs\""),
+        ).example("\"/etc/gwnode/certs\""),
         .optional(
             "acme", .acmeSettings, parts: .refused,
             "Obtain and renew certificates automatically from an ACME server such as Let's Encrypt."
-        ).since(.second).example("{ email: \"ops@example.org\" }"),
+        ).example("{ email: \"ops@example.org\" }"),
         .optional(
             "minimumVersion", .choice, default: TLSServerSettings.MinimumVersion.tls12, parts: .refused,
             "Minimum TLS version."),
@@ -43,7 +43,7 @@ extension Schema where Value == ListenerTLS {
         .optional(
             "alpn", .array(of: Schema<String>.protocolName.distinct(), count: 0...8), default: [], parts: .refused,
             "With forwardTo: the protocols to select by ALPN, in order of preference. Default: ALPN is ignored."
-        ).since(.fourth).example("[\"postgresql\"]"),
+        ).example("[\"postgresql\"]"),
         make: {
             certificates, directory, acme, version, profile, unknown, clients, issuesTickets, strictTransport, protocols
             in
@@ -88,14 +88,14 @@ extension SchemaField where Value == [CertificateSource] {
             "certificates", CertificateSource.list, default: [], parts: .refused,
             "Serve HTTPS with your own certificates, on the same listeners as acme. Takes the same entries as a "
                 + "listener's tls.certificates."
-        ).since(.fifth).documentedElsewhere.example("[\"shop\"]")
+        ).documentedElsewhere.example("[\"shop\"]")
     }
 }
 
 extension Schema where Value == CertificateSource {
     fileprivate static var source: Schema {
         Schema<TLSServerSettings.CertificateFiles>.keyPair.map { CertificateSource.files($0) }
-            .orShorthand(Schema<String>.name.distinct(), since: .third) { .stored($0) }
+            .orShorthand(Schema<String>.name.distinct()) { .stored($0) }
     }
 }
 
@@ -108,7 +108,7 @@ extension Schema where Value == TLSServerSettings.CertificateFiles {
             "key", Schema<String>.absolutePath, parts: .refused,
             "PEM file with the private key. Must exist on every node and must not be world-readable. "
                 + "Default: the certificate's file."
-        ).optional(since: .third),
+        ),
         make: { (certificate: String, key: String?) in Value(certificate: certificate, key: key ?? certificate) })
 }
 
@@ -124,13 +124,13 @@ extension Schema where Value == TLSServerSettings.ClientCertificates {
             "revocationLists", Schema<String>.absolutePath, parts: .refused,
             "File with certificate revocation lists (CRLs), in PEM or DER. Must exist on every node. Lists in the "
                 + "authority file apply too."
-        ).since(.fourth).example("\"/etc/gwnode/clients.crl\""),
+        ).example("\"/etc/gwnode/clients.crl\""),
         .optional(
             "hosts", .array(of: Schema<String>.serverNamePattern.distinct(), count: 0...256), default: [],
             parts: .refused,
             "Ask only the clients of these hosts, by their server name (SNI). Such a host shares no connection with "
                 + "another: those requests get 421. Default: all clients are asked."
-        ).since(.fifth).example("[\"admin.example.org\"]"),
+        ).example("[\"admin.example.org\"]"),
         make: Value.init)
 }
 
@@ -148,7 +148,7 @@ extension Schema where Value == ListenerTLS.HSTSPolicy {
 
     private static var maximumAge: Schema<Nanoseconds> {
         let year = Nanoseconds.seconds(365 * 86_400)
-        return Schema<Nanoseconds>.duration(from: .seconds(1), to: year * 100).requiring(.fourth, above: year * 2)
+        return Schema<Nanoseconds>.duration(from: .seconds(1), to: year * 100)
     }
 }
 

@@ -18,7 +18,7 @@ extension SchemaField where Value == NotificationSettings {
         return .optional(
             "notifications", settings, default: NotificationSettings(), parts: .refused,
             "Webhooks that hear of the cluster's problems, and a heartbeat that reveals the loss of all nodes."
-        ).since(.fifth)
+        )
     }
 }
 
@@ -40,6 +40,6 @@ extension Schema where Value == NotificationReceiver {
             authority.example("\"/etc/gwnode/alerts-ca.pem\"")
         ) { url, name, authority in
             NotificationReceiver(url: url, name: name, authority: authority)
-        }.orShorthand(location, since: .fifth) { url in NotificationReceiver(url: url) }
+        }.orShorthand(location) { url in NotificationReceiver(url: url) }
     }
 }

@@ -7,8 +7,8 @@ extension SchemaField where Value == Nanoseconds? {
             "pauseTolerance", .duration(from: .zero, to: GatewayConfiguration.maxPauseTolerance), parts: .refused,
             "Longest pause of a holder, such as for a snapshot, that its connections survive. If its machine has died, "
                 + "clients whose connections cannot be rebuilt wait this long for a reset. Needs forwardConnections in "
-                + "the node files. The default is 3s, or 1s below feature level 5."
-        ).example("\"5s\"").since(.fourth)
+                + "the node files. The default is 3s."
+        ).example("\"5s\"")
     }
 }
 

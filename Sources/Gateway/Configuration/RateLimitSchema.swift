@@ -8,7 +8,7 @@ extension SchemaField where Value == [RateLimit] {
             "rateLimits", .array(of: .rateLimit, count: 0...GatewayConfiguration.Limit.rateLimits), default: [],
             parts: .allowed,
             "Rate limits that routes can list in rateLimits. Rates are counted across the whole cluster."
-        ).since(.second).definingNames.example(
+        ).definingNames.example(
             "[{ name: \"per-client\", requests: 100, per: \"1m\", burst: 20, by: \"address\" }]")
     }
 }
@@ -28,7 +28,7 @@ extension Schema where Value == RateLimit {
             "Name of the limit. Routes that use the same limit share its count."),
         .optional(
             "requests",
-            Schema<Int>.integer(1...RateLimit.Rate.maxQuota).requiring(.fifth, above: RateLimit.Rate.legacyMaxQuota),
+            Schema<Int>.integer(1...RateLimit.Rate.maxQuota),
             parts: .allowed,
             "Number of requests allowed in each period (see per and resets). Excess requests get 429."
         )
@@ -57,19 +57,19 @@ extension Schema where Value == RateLimit {
         .optional(
             "resets", Schema<RateLimit.Reset>.choice, parts: .allowed,
             "Makes requests a quota for each calendar day or month in UTC, in place of per and burst."
-        ).since(.third).example("\"monthly\""),
+        ).example("\"monthly\""),
         .optional(
             "advertise", .boolean, default: true, parts: .allowed,
             "Add the RateLimit headers to the responses of admitted requests too."
-        ).since(.third).example("false"),
+        ).example("false"),
         .optional(
             "consumers", .array(of: .allowedConsumer.distinct(), count: 0...100), default: [], parts: .allowed,
             "Consumers and groups to which the limit applies, for example those of one plan. Default: all clients."
-        ).since(.fourth).example("[\"group:paid\"]"),
+        ).example("[\"group:paid\"]"),
         .optional(
             "exceptConsumers", .array(of: .allowedConsumer.distinct(), count: 0...100), default: [], parts: .allowed,
             "Consumers and groups to which the limit does not apply, even if consumers includes them."
-        ).since(.fourth).example("[\"group:internal\"]"),
+        ).example("[\"group:internal\"]"),
         make: make
     ).rule(
         at: "resets", { limit in limit.rate.map { $0.reset == nil || $0.isPlainQuota } ?? true },
@@ -117,32 +117,14 @@ extension Schema where Value == RateLimit.KeySource {
     }
 }
 
-extension Schema where Value == GatewayConfiguration {
-    /// Released versions accept one limit with `concurrent` for a request, and drop a part's namesake of a required one.
-    var requiringLevelForConcurrencyLimits: Schema {
-        Schema(shape, write: write) { node, reader in
-            let file: GatewayConfiguration? = read(node, &reader)
-            if file?.hasConcurrencyLimits(moreThan: 1, countsNamesakes: false) == true {
-                reader.inside(key: "rateLimits") { reader in
-                    reader.inside(key: "concurrent") { $0.requireLevel(.fifth) }
-                }
-            }
-            return file
-        }
-    }
-}
-
 extension GatewayConfiguration {
     /// Returns whether some request may be subject to more than `count` limits on concurrent requests.
-    ///
-    /// - Parameter countsNamesakes: Whether a part's limit counts beside the main file's of the same name.
-    func hasConcurrencyLimits(moreThan count: Int, countsNamesakes: Bool = true) -> Bool {
+    func hasConcurrencyLimits(moreThan count: Int) -> Bool {
         let limits: [RateLimit] = rateLimits.filter { $0.concurrent != nil }
         guard limits.count > count else { return false }
         return routes.contains { route in
             let names: [String] = route.behavior.rateLimits
-            let ignored: [String] = countsNamesakes ? [] : names.map { PartName.qualified($0, in: route.part ?? "") }
-            let used: [RateLimit] = limits.filter { names.contains($0.name) && !ignored.contains($0.name) }
+            let used: [RateLimit] = limits.filter { names.contains($0.name) }
             // At most one limit of each group applies to a request.
             var groups: [[RateLimit]] = []
             for limit in used {

@@ -25,7 +25,7 @@ extension Schema where Value == RetryPolicy {
             "How long a request waits if no backend is reachable. Applies to the first 5 s of an outage. "
                 + "\"0s\": fail immediately. Default: 3 s, or 5 s with the algorithm failover, "
                 + "and up to timeouts.response while a backend is only busy."
-        ).since(.second),
+        ),
         make: {
             statuses, grpcStatuses, tryTimeout, backoff, maximumBackoff, percent, minimum, hedgeDelay, waitForBackend in
             RetryPolicy(
@@ -48,12 +48,12 @@ extension Schema where Value == RetryPolicy {
         .optional(
             "grpcStatuses", .grpcStatuses, default: Value.standard.grpcStatuses, parts: .allowed,
             "gRPC statuses that trigger a retry on another backend, if the backend has sent nothing else."
-        ).since(.second)
+        )
     }
 
     private static var tryTimeout: SchemaField<Nanoseconds?> {
         .optional(
-            "tryTimeout", Schema<Nanoseconds>.longTimeout(releasedMaximum: .seconds(3600)), parts: .allowed,
+            "tryTimeout", Schema<Nanoseconds>.longTimeout(), parts: .allowed,
             "Timeout for one attempt, after which the request is retried on another backend if possible. "
                 + "Default: none, so an attempt that exceeds timeouts.response is not retried.")
     }
@@ -107,7 +107,7 @@ extension Schema where Value == EjectionPolicy {
             "countsAsDown", .boolean, default: false, parts: .allowed,
             "Treat an ejected backend as down: backups replace it, and it loses its sticky and ip-hash clients. "
                 + "Implied if the file sets consecutiveFailures or excessPercent above 0."
-        ).since(.fifth)
+        )
     }
 
     /// Every ejection counted as down before version 0.4.0, and thresholds that a file has chosen keep that meaning.

@@ -3,10 +3,10 @@ import Posix
 
 extension Schema where Value == RouteUpstreamOverrides.Timeouts {
     static let routeTimeouts = object(
-        timeoutField("connect", .connectTimeout),
-        timeoutField("response", .longTimeout(releasedMaximum: .seconds(3600))),
-        timeoutField("idle", .longTimeout(releasedMaximum: .seconds(3600))),
-        timeoutField("total", .longTimeout(releasedMaximum: .seconds(86_400))),
+        timeoutField("connect", .longTimeout()),
+        timeoutField("response", .longTimeout()),
+        timeoutField("idle", .longTimeout()),
+        timeoutField("total", .longTimeout()),
         upload,
         make: Value.init)
 
@@ -14,7 +14,7 @@ extension Schema where Value == RouteUpstreamOverrides.Timeouts {
         .optional(
             "upload", Schema<Nanoseconds>.duration(from: .milliseconds(10), to: .seconds(7 * 86_400)), parts: .allowed,
             "How long a client may pause in a request body, without a minimum rate. Default: clients.timeouts applies."
-        ).since(.fifth)
+        )
     }
 
     private static func timeoutField(_ key: String, _ schema: Schema<Nanoseconds>) -> SchemaField<Nanoseconds?> {
@@ -27,15 +27,14 @@ extension Schema where Value == RouteUpstreamOverrides.Timeouts {
 extension Schema where Value == RouteUpstreamOverrides.Retries {
     static let routeRetryPolicy = object(
         .optional("statuses", Schema<ServerErrorStatusSet>.failureStatuses, parts: .allowed, overrideDocumentation),
-        .optional("grpcStatuses", Schema<GRPCStatusSet>.grpcStatuses, parts: .allowed, overrideDocumentation).since(
-            .second),
+        .optional("grpcStatuses", Schema<GRPCStatusSet>.grpcStatuses, parts: .allowed, overrideDocumentation),
         .optional(
-            "tryTimeout", Schema<Nanoseconds>.longTimeout(releasedMaximum: .seconds(3600)), parts: .allowed,
+            "tryTimeout", Schema<Nanoseconds>.longTimeout(), parts: .allowed,
             overrideDocumentation),
         durationField("backoff", from: .zero, to: .seconds(10)),
         durationField("maximumBackoff", from: .zero, to: .seconds(60)),
         durationField("hedgeDelay", from: .zero, to: .seconds(60)),
-        durationField("waitForBackend", from: .zero, to: .seconds(60)).since(.second),
+        durationField("waitForBackend", from: .zero, to: .seconds(60)),
         make: Value.init)
 
     private static let overrideDocumentation =

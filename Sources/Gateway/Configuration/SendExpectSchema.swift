@@ -8,7 +8,7 @@ extension SchemaField where Value == HealthCheck.Payload? {
         let payload = Schema<[UInt8]>.binary.map { HealthCheck.Payload.binary($0) }
             .orShorthand(Schema<SecretText>.secretText("a string", bytes: payloadBytes)) { .text($0) }
         return .optional("send", payload, parts: .allowed, "Text or bytes to send after connecting. Default: nothing.")
-            .since(.third).example(#""PING\r\n""#)
+            .example(#""PING\r\n""#)
     }
 }
 
@@ -17,7 +17,7 @@ extension SchemaField where Value == [UInt8]? {
         .optional(
             "expect", Schema<[UInt8]>.expectedBytes, parts: .allowed,
             "Text or bytes that the first 16 KiB of the reply must contain. Default: no reply is needed."
-        ).since(.third).example(#""+PONG""#)
+        ).example(#""+PONG""#)
     }
 }
 

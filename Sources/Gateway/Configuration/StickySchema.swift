@@ -29,14 +29,14 @@ extension Schema where Value == StickySessionSettings? {
             "secret", Schema<SecretText>.secretText("a string", bytes: 16...128), parts: .allowed,
             "Secret that hides backend addresses in the cookie. Changing it ends all sticky sessions. "
                 + "Default: a secret that the cluster generates and stores."
-        ).optional(since: .second)
+        )
     }
 
     private static var cookie: SchemaField<String> {
         .optional(
             "cookie",
             Schema<String>.name.rule(
-                since: .sixth, { !applicationCookies.contains($0) },
+                as: .unsafeSetting, { !applicationCookies.contains($0) },
                 message: "gwnode sets this cookie itself, which would overwrite the application's session cookie",
                 hint: "choose a name that the application does not use, or use the default"),
             default: StickySessionSettings.standardCookie, parts: .allowed,

@@ -8,33 +8,33 @@ enum TCPForwardingSchema {
         "forwardTo", Schema<TCPForwarding.Destination>.destination, parts: .refused,
         "Forward TCP connections to this upstream or backend instead of serving HTTP. An object maps TLS server names "
             + "(SNI) such as \"db.example.org\", \"*.example.org\" or \"*\" to upstreams, and passes TLS through."
-    ).since(.third).example("\"10.0.0.21:5432\"")
+    ).example("\"10.0.0.21:5432\"")
 
     private static let allow = SchemaField<NetworkList>.optional(
         "allow",
         Schema<NetworkList>.networkList.rule(
-            since: .sixth, { !$0.isEmpty }, message: "an empty list restricts nobody",
+            as: .unsafeSetting, { !$0.isEmpty }, message: "an empty list restricts nobody",
             hint: "remove allow if you mean that; to refuse everybody, remove the listener"),
         default: NetworkList.empty, parts: .refused,
         "With forwardTo: client networks to allow. Other connections are reset. Default: all that deny does not match."
-    ).withoutWrittenDefault.since(.third).example("[\"10.0.0.0/8\"]")
+    ).withoutWrittenDefault.example("[\"10.0.0.0/8\"]")
 
     private static let deny = SchemaField<NetworkList>.optional(
         "deny", .networkList, default: NetworkList.empty, parts: .refused,
         "With forwardTo: client networks to reset. If allow and deny both match, the more specific network wins."
-    ).since(.third).example("[\"10.9.0.0/16\"]")
+    ).example("[\"10.9.0.0/16\"]")
 
     private static let idleTimeout = SchemaField<Nanoseconds?>.optional(
-        "idleTimeout", Schema<Nanoseconds>.longTimeout(from: .milliseconds(100), releasedMaximum: .seconds(86_400)),
+        "idleTimeout", Schema<Nanoseconds>.longTimeout(from: .milliseconds(100)),
         parts: .refused,
         "With forwardTo: time without traffic after which a connection is reset. Default: clients.timeouts.tunnel."
-    ).since(.fourth).example("\"8h\"")
+    ).example("\"8h\"")
 
     private static let keepPort = SchemaField<Bool>.optional(
         "keepPort", .boolean, default: false, parts: .refused,
         "With forwardTo: connect to the port that the client used, instead of the backend's own, which is still the one "
             + "that is checked. An IP address without a port in forwardTo implies this."
-    ).since(.fourth)
+    )
 
     static let group: SchemaFieldGroup<TCPForwarding?> = {
         let group = SchemaFieldGroup<TCPForwarding?>(forwardTo, allow, deny, idleTimeout, keepPort) {
@@ -76,7 +76,6 @@ enum TCPForwardingSchema {
             }
             var ignored = reader
             let ports = listener["port"].flatMap { Schema<ClosedRange<UInt16>>.ports.read($0, &ignored) } ?? 1...1
-            reader.inside(key: "listeners") { $0.requireLevel(.fourth) }
             let backend = SocketAddress(ip: ip, port: ports.lowerBound)
             let expanded = listener.setting(forwardTo.key, to: .string("\(backend)"))
             return ports.count > 1 && listener[keepPort.key] == nil
@@ -116,7 +115,7 @@ enum TCPForwardingSchema {
 
 extension Schema where Value == TCPForwarding.Destination {
     fileprivate static var destination: Schema {
-        byServerName.orShorthand(upstream, since: .third) { .upstream($0) }
+        byServerName.orShorthand(upstream) { .upstream($0) }
     }
 
     private static var upstream: Schema<String> {

@@ -36,14 +36,14 @@ extension Schema where Value == TracingSection {
             "via", .boolean, default: false, parts: .refused,
             "Add a Via header to requests. Many servers do not compress responses to requests "
                 + "with a Via header."
-        ).since(.second),
+        ),
         requestIDInResponses, make: TracingPolicy.init)
 
     private static var requestIDInResponses: SchemaField<Bool> {
         .optional(
             "requestIdInResponses", .boolean, default: true, parts: .refused,
             "Add the request ID to every response. If false, only the gateway's own errors carry it."
-        ).since(.third)
+        )
     }
 
     private static let export: SchemaFieldGroup<TracingSection> = SchemaFieldGroup(
@@ -61,7 +61,7 @@ extension Schema where Value == TracingSection {
             "otlp", Schema<String>.collectorURL, parts: .refused,
             "Collector that gets spans by OTLP over HTTP. The default path is /v1/traces. Requests without a trace "
                 + "then start one."
-        ).since(.third).example("\"http://10.0.0.50:4318\"")
+        ).example("\"http://10.0.0.50:4318\"")
     }
 
     private static var headers: SchemaField<[TraceExportSettings.Header]> {
@@ -77,27 +77,25 @@ extension Schema where Value == TracingSection {
         }
         return .optional(
             "otlpHeaders", headers, default: [], parts: .refused, "Headers for the collector. Values can use secrets."
-        )
-        .since(.third).example("{ \"X-Scope-OrgID\": \"shop\" }")
+        ).example("{ \"X-Scope-OrgID\": \"shop\" }")
     }
 
     private static var authority: SchemaField<String?> {
         .optional(
             "authority", Schema<String>.absolutePath, parts: .refused,
             "PEM file with the CA certificates that verify the collector, on every node. Default: the system's."
-        ).since(.fourth).example("\"/etc/gwnode/collector-ca.pem\"")
+        ).example("\"/etc/gwnode/collector-ca.pem\"")
     }
 
     private static var serviceName: SchemaField<String> {
         .optional(
             "serviceName", .name, default: TraceExportSettings.defaultServiceName, parts: .refused,
             "The service.name of the gateway's spans."
-        ).since(.third)
+        )
     }
 }
 
 extension Schema where Value == Double {
-    /// A percentage, in which a fraction needs feature level 4.
     fileprivate static var percentage: Schema {
         let expected = "a number from 0 to 100"
         return Schema(.scalar(expected, .number(0...100)), write: { $0.rounded() == $0 ? "\(Int($0))" : "\($0)" }) {
@@ -110,7 +108,6 @@ extension Schema where Value == Double {
                 reader.report(at: node.offset, "\(quoted(number.literal)) is out of range", "use \(expected)")
                 return nil
             }
-            if number.integer == nil { reader.requireLevel(.fourth) }
             return number.value
         }
     }

@@ -41,7 +41,7 @@ extension Schema where Value == TrustedProxies {
                 throw SchemaValueError(message: "that header has a syntax of its own", hint: "use \"forwarded\"")
             }
             return TrustedProxies([], addressHeader: name)
-        }.requiring(.fourth) { $0.addressHeader != nil }
+        }
         // The shape lists the keywords, so that editors can offer them.
         let shape = SchemaShape.shorthand(standard.shape, full: .scalar(other, .text))
         return Schema(shape, write: { standard.write($0.field) }, read: schema.read)

@@ -5,14 +5,10 @@ import Posix
 extension Schema where Value == UnixSocketPath {
     /// The schema of a backend's Unix socket, such as `unix:/run/app.sock`.
     static var unixSocket: Schema {
-        let parsed = text("a Unix socket such as \"unix:/run/app.sock\"") { text throws(SchemaValueError) in
+        text("a Unix socket such as \"unix:/run/app.sock\"") { text throws(SchemaValueError) in
             do throws(UnixSocketPath.ParseError) { return try UnixSocketPath(address: text) } catch {
                 throw SchemaValueError(message: "\(quoted(text)) \(error.problem)", hint: error.hint)
             }
-        }
-        return Schema(parsed.shape, write: parsed.write) { node, reader in
-            reader.requireLevel(.third)
-            return parsed.read(node, &reader)
         }
     }
 }

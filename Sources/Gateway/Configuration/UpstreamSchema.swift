@@ -8,7 +8,7 @@ extension SchemaField where Value == [Upstream] {
             "upstreams", .array(of: .upstream, count: 0...GatewayConfiguration.Limit.upstreams), default: [],
             parts: .allowed,
             "Groups of backends that serve the same requests."
-        ).optional(since: .second).definingNames
+        ).definingNames
     }
 }
 
@@ -21,8 +21,6 @@ extension Schema where Value == Upstream {
         }
     }.withKubernetesDefaults
 
-    private static var algorithm: Schema<BalancingAlgorithm> { .choice.requiring(.third) { $0 == .failover } }
-
     private static let algorithmDescription =
         "Load balancing algorithm. \"weighted\" is \"round-robin\" with a required weight for each backend. "
         + "\"failover\" uses one backend at a time."
@@ -33,7 +31,8 @@ extension Schema where Value == Upstream {
                 "name", .name.distinct(), parts: .allowed,
                 "Name of the upstream, used in routes, commands and messages."),
             .optional(
-                "algorithm", algorithm, default: BalancingAlgorithm.roundRobin, parts: .allowed, algorithmDescription),
+                "algorithm", Schema<BalancingAlgorithm>.choice, default: BalancingAlgorithm.roundRobin, parts: .allowed,
+                algorithmDescription),
             .required(
                 "backends", .array(of: backend, count: 0...GatewayConfiguration.Limit.backendsPerUpstream),
                 parts: .within([.backends]),
@@ -63,11 +62,11 @@ extension Schema where Value == Upstream {
                     + "connection. Default: off."),
             .upstreamTLS,
             SchemaField.optional(
-                "protocol", Schema<BackendProtocol>.choice.requiring(.fourth) { $0 == .fastcgi },
+                "protocol", Schema<BackendProtocol>.choice,
                 default: BackendProtocol.http1, parts: .allowed,
                 "Protocol of the backends. \"http2\" multiplexes requests and is required for gRPC. "
                     + "\"auto\": HTTP/2 if the backend selects it through ALPN, otherwise HTTP/1.1. \"fastcgi\" is for PHP."
-            ).since(.second),
+            ),
             .backendHTTP2, .sourceAddress, .kerberosPerRequest,
             make: Upstream.init
         )
@@ -103,7 +102,7 @@ extension SchemaField where Value == TunnelSourceAddress {
             "sourceAddress", .choice, default: TunnelSourceAddress.node, parts: .allowed,
             "Address from which TCP connections and WebSockets reach the backends. \"virtual\": the virtual address "
                 + "that the client used, so that they survive a failover. Backends must admit both."
-        ).since(.third)
+        )
     }
 }
 
@@ -113,7 +112,7 @@ extension SchemaField where Value == Bool {
             "kerberosPerRequest", .boolean, default: false, parts: .allowed,
             "Let requests with Kerberos tickets share backend connections with other clients. Unsafe if a backend "
                 + "remembers who has signed in on a connection, as IIS does."
-        ).since(.fourth)
+        )
     }
 }
 
@@ -134,14 +133,13 @@ extension Schema where Value == UpstreamTimeouts {
 
     private static var connect: SchemaField<Nanoseconds> {
         .optional(
-            "connect", .connectTimeout, default: Value.standard.connect, parts: .allowed,
+            "connect", .longTimeout(), default: Value.standard.connect, parts: .allowed,
             "Timeout for connecting, including the TLS handshake.")
     }
 
     private static var keepAlive: SchemaField<Nanoseconds> {
-        let duration = Schema<Nanoseconds>.longTimeout(from: .zero, releasedMaximum: .seconds(3600))
-        return .optional(
-            "keepAlive", duration.requiring(.fifth) { $0 < .milliseconds(10) }, default: Value.standard.keepAlive,
+        .optional(
+            "keepAlive", .longTimeout(from: .zero), default: Value.standard.keepAlive,
             parts: .allowed,
             "How long an idle backend connection stays open. Set it below the backend's own idle timeout. "
                 + "\"0s\": do not reuse connections.")
@@ -149,7 +147,7 @@ extension Schema where Value == UpstreamTimeouts {
 
     private static var total: SchemaField<Nanoseconds?> {
         .optional(
-            "total", Schema<Nanoseconds>.longTimeout(releasedMaximum: .seconds(86_400)), parts: .allowed,
+            "total", Schema<Nanoseconds>.longTimeout(), parts: .allowed,
             "Timeout for the whole request, including retries. Default: no limit.")
     }
 
@@ -157,6 +155,6 @@ extension Schema where Value == UpstreamTimeouts {
         _ key: String, default defaultValue: Nanoseconds, _ documentation: String
     ) -> SchemaField<Nanoseconds> {
         .optional(
-            key, .longTimeout(releasedMaximum: .seconds(3600)), default: defaultValue, parts: .allowed, documentation)
+            key, .longTimeout(), default: defaultValue, parts: .allowed, documentation)
     }
 }

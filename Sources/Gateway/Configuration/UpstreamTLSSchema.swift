@@ -39,6 +39,6 @@ extension Schema where Value == TLSClientSettings {
         hint: "set authority to your own CA, or use verify: true with serverName")
 
     private static var verification: Schema<TLSClientSettings.Verification> {
-        .boolean(true: .chainAndName, false: .off, or: "chain", meaning: .chain, since: .fifth)
+        .boolean(true: .chainAndName, false: .off, or: "chain", meaning: .chain)
     }
 }

@@ -14,7 +14,7 @@ extension SchemaField where Value == [VirtualAddressEntry] {
     static var virtualAddresses: SchemaField {
         let list = Schema<Value>.array(of: .virtualAddress, count: 0...GatewayConfiguration.Limit.virtualAddresses)
         return .optional(
-            "virtualAddresses", list.requiring(.fourth) { $0.count > legacyMaxVirtualAddresses }, default: [],
+            "virtualAddresses", list, default: [],
             parts: .refused,
             "Virtual IP addresses of the cluster. The leader holds them; if it fails, another node takes them over.")
     }
@@ -25,7 +25,6 @@ extension Schema where Value == VirtualAddressEntry {
         let (plain, full) = (withPrefixLength, withRule)
         return Schema(.shorthand(plain.shape, full: full.shape), write: plain.write) { node, reader in
             guard case .object = node.content else { return plain.read(node, &reader) }
-            reader.requireLevel(.fourth)
             return full.read(node, &reader)
         }.distinct { "\($0.address)" }
     }
@@ -50,11 +49,11 @@ extension Schema where Value == VirtualAddressEntry {
             "prefer", Schema<String>.name, parts: .refused,
             "Name of the node to which the address returns. Default: it stays where it is.")
         let exclusive: SchemaField<Bool> = .optional(
-            "exclusive", Schema<Bool>.boolean.requiring(.fifth) { _ in true }, default: false, parts: .refused,
+            "exclusive", Schema<Bool>.boolean, default: false, parts: .refused,
             "Whether only a node that meets the needs may hold the address, as for a database's primary. If none does, "
                 + "nobody holds it.")
         let interface: SchemaField<String?> = .optional(
-            "interface", Schema<String>.interfaceName.requiring(.fifth) { _ in true }, parts: .refused,
+            "interface", Schema<String>.interfaceName, parts: .refused,
             "Network interface for the address on every node. Default: the one in the address's network, or else the "
                 + "one in the node file.")
         return object(
@@ -90,7 +89,6 @@ extension Schema where Value == IPAddress {
                 reader.report(at: node.offset, "\(text) is a network", "list each address by itself")
                 return nil
             }
-            reader.requireLevel(.fourth)
             return address
         }.rule(
             { !$0.isUnspecified && !$0.isMulticast },

@@ -8,7 +8,7 @@ extension SchemaField where Value == WithoutQuorumPolicy {
             "What happens to the virtual addresses without a majority. \"release\": no node holds them. \"hold\": a "
                 + "node that reaches its router and hears no other holder takes them, so two nodes can fail over, but "
                 + "two holders are possible. Needs the provider \"netlink\"."
-        ).since(.third)
+        )
     }
 }
 

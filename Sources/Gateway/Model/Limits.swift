@@ -12,13 +12,13 @@ package enum GatewayLimits {
     package static let legacyManagedNames = 500
     /// The maximum number of networks in `allow` or `deny`.
     package static let listedNetworks = 100_000
-    /// The same limit below feature level 5, and for `match.clients`.
+    /// The limit for `match.clients`. Up to this length, `allow` and `deny` cannot repeat a network.
     package static let shortListNetworks = 256
     package static let authMethodsPerRoute = 8
     package static let rateLimitsPerRoute = 64
-    /// The same limit below feature level 5.
+    /// The length up to which a part's namesakes of required rate limits join a list that is not already longer.
     package static let legacyRateLimitsPerRoute = 8
-    /// The number of limits with `concurrent` that can apply to one request. It is 1 below feature level 5.
+    /// The number of limits with `concurrent` that can apply to one request.
     package static let concurrencyLimitsPerRequest: Int = 3
     /// The maximum length of the name of an upstream, a consumer (API client) or a cluster member.
     package static let nameBytes = 256

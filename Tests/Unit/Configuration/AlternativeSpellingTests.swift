@@ -26,12 +26,9 @@ func oneRoute(_ settings: String) -> String { "routes: [{ path: '/', upstream: '
 func oneUpstream(_ settings: String) -> String { "routes: [], upstreams: [{ name: 'a', \(settings) }]" }
 
 @Suite struct AlternativeSpellingTests {
-    /// Released versions reject the first spelling and accept the second.
     private func expectSameMeaning(_ alternative: String, _ standard: String) throws {
         let (one, other) = (try loadGateway(alternative), try loadGateway(standard))
         #expect(one.value == other.value)
-        #expect(one.levelRequirement?.level == .third)
-        #expect(other.levelRequirement?.level != .third)
     }
 
     @Test(arguments: [
@@ -104,10 +101,8 @@ func oneUpstream(_ settings: String) -> String { "routes: [], upstreams: [{ name
         try expectSameMeaning(alternative, standard)
     }
 
-    @Test func releasedUnitsNeedNoNewLevel() throws {
-        for size in ["1B", "1KB", "1MB", "1GB", "1KiB", "1MiB", "01GiB"] {
-            #expect(try loadGateway(oneRoute("limits: { bodyBytes: '\(size)' }")).levelRequirement?.level == .second)
-        }
+    @Test(arguments: ["1B", "1KB", "1MB", "1GB", "1KiB", "1MiB", "01GiB"]) func acceptsStandardUnits(size: String) {
+        #expect(gatewayProblems(oneRoute("limits: { bodyBytes: '\(size)' }")).isEmpty)
     }
 
     @Test func nullAndSingleValuesAreInherited() throws {
@@ -122,8 +117,7 @@ func oneUpstream(_ settings: String) -> String { "routes: [], upstreams: [{ name
         for keys in [
             oneRoute("timeouts: { \(key): '168h' }"), oneUpstream("backends: [], timeouts: { \(key): '168h' }"),
         ] {
-            #expect(try loadGateway(keys).levelRequirement?.level == .third)
-            #expect(try loadGateway(keys.replacing("168h", with: "1h")).levelRequirement?.level != .third)
+            #expect(gatewayProblems(keys).isEmpty)
             #expect(gatewayProblems(keys.replacing("168h", with: "169h")).count == 1)
         }
     }

@@ -33,16 +33,14 @@ import Testing
                 BackendDNSName(service: "_http._tcp.app.internal"),
             ])
         #expect(upstream.names.map(\.serverName) == ["app.internal", "db", "app.internal"])
-        #expect(loaded.levelRequirement?.level == .second)
     }
 
     @Test(arguments: [
         "'app.internal.:80'", "'http://app.internal.'", "{ service: '_http._tcp.app.internal.' }",
         "{ service: 'app.internal' }",
-    ]) func absoluteNamesAndPlainServicesNeedTheThirdLevel(backend: String) throws {
+    ]) func readsAbsoluteNamesAndPlainServices(backend: String) throws {
         let loaded = try load(backend)
         #expect(loaded.value.upstreams[0].names.map(\.serverName) == ["app.internal"])
-        #expect(loaded.levelRequirement?.level == .third)
     }
 
     @Test(arguments: ["app.internal.:80", "https://app.internal."]) func aRouteCanUseAnAbsoluteName(backend: String)
@@ -51,7 +49,6 @@ import Testing
         let text = "{ listeners: [{ name: 'web', port: 80 }], routes: [{ path: '/', upstream: '\(backend)' }] }"
         let loaded = try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
         #expect(loaded.value.upstreams.flatMap(\.names).map(\.name) == [.host("app.internal.")])
-        #expect(loaded.levelRequirement?.level == .third)
     }
 
     @Test func aRouteCanNameItsOnlyBackend() throws {

@@ -23,7 +23,7 @@ import Testing
         #expect(try PEMFile.certificates(combined).count == 2)
         let loaded = try load("{ certificate: '\(combined)' }", host: "a.test")
         let diagnostics = loaded.value.certificateDiagnostics()
-        #expect(diagnostics.problems == [] && diagnostics.warnings == [] && loaded.levelRequirement?.level == .third)
+        #expect(diagnostics.problems == [] && diagnostics.warnings == [])
     }
 
     @Test func warnsOfACertificateForNoRoute() throws {

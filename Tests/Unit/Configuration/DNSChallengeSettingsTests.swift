@@ -16,7 +16,6 @@ import Testing
     @Test func readsBothProviders() throws {
         let hook = try load("'hook'")
         #expect(hook.value.listeners[0].tls?.acme?.dns == DNSChallengeSettings(.hook))
-        #expect(hook.levelRequirement?.level == .third)
         let waiting = try load("{ hook: true, checkServers: [], wait: '2m' }").value.listeners[0].tls?.acme?.dns
         #expect(waiting == DNSChallengeSettings(.hook, checkServers: [], wait: .seconds(120)))
 

@@ -32,16 +32,6 @@ import Testing
     }
 
     @Test(arguments: [
-        "routes: [{ path: '/', files: '/srv', upstream: '127.0.0.1:80' }]",
-        "routes: [{ path: '/', files: { root: '/srv', followLinks: true } }]",
-        "routes: [], upstreams: [{ name: 'p', protocol: 'fastcgi', backends: ['127.0.0.1:9000'] }]",
-    ])
-    func needsTheFourthFeatureLevel(keys: String) throws {
-        let text = "{ listeners: [{ name: 'a', port: 80 }], \(keys) }"
-        #expect(try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new).levelRequirement?.level == .fourth)
-    }
-
-    @Test(arguments: [
         (
             "{ path: '/', files: '/srv', upstream: 'php' }, { path: '/a', files: '/srv', upstream: 'php' }",
             "only what follows"

@@ -30,12 +30,12 @@ import Testing
         #expect(throws: ConfigurationProblems.self) { try node("\(keys), forwardConnections: true") }
     }
 
-    @Test func onlyAFileWithPauseToleranceNeedsTheFourthLevel() throws {
+    @Test func readsPauseTolerance() throws {
         let plain = try gateway(Self.address)
-        #expect(plain.value.pauseTolerance == nil && plain.levelRequirement == nil)
+        #expect(plain.value.pauseTolerance == nil)
         for (text, tolerance) in [("0s", Nanoseconds.zero), ("1s", .seconds(1)), ("10s", .seconds(10))] {
             let loaded = try gateway("\(Self.address), pauseTolerance: '\(text)'")
-            #expect(loaded.value.pauseTolerance == tolerance && loaded.levelRequirement?.level == .fourth)
+            #expect(loaded.value.pauseTolerance == tolerance)
         }
     }
 

@@ -12,10 +12,9 @@ import Testing
         try GatewayConfiguration.load(Array(text(backends, keys).utf8), file: "g", as: .new)
     }
 
-    @Test func servicesNeedTheThirdLevelAndMixWithAddresses() throws {
+    @Test func servicesMixWithAddresses() throws {
         let loaded = try load("{ kubernetes: 'a/b:80', weight: 2, backup: true }, '10.0.0.1:80', { kubernetes: 'a/c' }")
         let upstream = loaded.value.upstreams[0]
-        #expect(loaded.levelRequirement?.level == .third)
         #expect(upstream.discoveredEntries == ["a/b:80", "a/c"])
         #expect(upstream.kubernetes.map(\.service.port) == [.number(80), .only])
         #expect(upstream.kubernetes[0].weight == 2 && upstream.kubernetes[0].isBackup)

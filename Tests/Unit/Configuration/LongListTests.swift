@@ -18,19 +18,12 @@ import Testing
         list(count) { number in "'10.\(number / 256).\(number % 256).0/24'" }
     }
 
-    @Test(arguments: [0, 1])
-    func onlyWhatExceedsTheReleasedLimitsNeedsLevelFive(excess: Int) throws {
-        let limits = list(9) { number in "{ name: 'l\(number)', requests: 5 }" }
-        let names = list(8 + excess) { number in "'l\(number)'" }
-        let route = "path: '/', upstream: '10.0.0.1:80'"
-        for members in [
-            "routes: [{ \(route), deny: \(networks(256 + excess)) }]",
-            "routes: [{ \(route), rateLimits: \(names) }], rateLimits: \(limits)",
-            "routes: [{ \(route) }], rateLimits: [{ name: 'plan', requests: \(25_000_000 + excess), resets: 'daily' }]",
-        ] {
-            let needsFifth = try load(members).levelRequirement?.level == .fifth
-            #expect(needsFifth == (excess == 1), "\(members.suffix(60))")
-        }
+    @Test func acceptsLongListsAndLargeQuotas() throws {
+        let limits = list(9) { number in "{ name: 'l\(number)', requests: 25000001, resets: 'daily' }" }
+        let names = list(9) { number in "'l\(number)'" }
+        let route = "path: '/', upstream: '10.0.0.1:80', deny: \(networks(257)), rateLimits: \(names)"
+        let loaded = try load("routes: [{ \(route) }], rateLimits: \(limits)")
+        #expect(loaded.value.routes[0].behavior.rateLimits.count == 9)
     }
 
     @Test func routesAndPartsShareThePolicysList() throws {

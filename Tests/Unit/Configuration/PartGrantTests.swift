@@ -191,8 +191,8 @@ import Testing
         #expect(loaded.warnings.count { "\($0)".contains("requires overrides") } == 3)
     }
 
-    @Test(arguments: [("open", false), ("own", true)])
-    func aRequiredConcurrencyLimitAddsToThePartsOwn(name: String, needsLevel: Bool) throws {
+    @Test(arguments: ["open", "own"])
+    func aRequiredConcurrencyLimitAddsToThePartsOwn(name: String) throws {
         let main = """
             { listeners: [{ name: "web", port: 80 }], routes: [], rateLimits: [{ name: "open", concurrent: 50 }],
               policies: [{ name: "p", rateLimits: ["open"] }], parts: [{ name: "wiki", paths: ["/"], requiredPolicies: ["p"] }] }
@@ -202,7 +202,6 @@ import Testing
             """
         let loaded = try #require(try submit(["wiki": part], main: main).parts["wiki"]?.loaded)
         #expect(loaded.value.routes[0].behavior.rateLimits == ["open", "wiki/\(name)"])
-        #expect((loaded.levelRequirement?.level == .fifth) == needsLevel)
     }
 
     @Test func requiredPoliciesLoosenNothing() throws {

@@ -36,7 +36,6 @@ import Testing
 
     @Test func headerCombinesTextPlaceholdersAndSecrets() throws {
         let loaded = try header(#"Bearer \"${secret:a-1}\" {host}"#)
-        #expect(loaded.levelRequirement?.level == .third && loaded.value.secretNames == ["a-1"])
         #expect(loaded.secretReferences.map(\.path) == ["routes[0].requestHeaders.set.A"])
         let expected: [Template.Part] = [.text("Bearer \"{path}\" "), .variable(.host)]
         #expect(parts(of: resolved(loaded.value, "{path}").0) == expected, "a value is never a placeholder")
@@ -79,7 +78,7 @@ import Testing
         let loaded = try load("", listener: #"tls: { certificates: ["b", { certificate: "/c", key: "/k" }, "a"] }"#)
         let tls = try #require(loaded.value.listeners[0].tls)
         #expect(tls.storedCertificates == [.init(name: "b", position: 0), .init(name: "a", position: 2)])
-        #expect(tls.settings.certificates.count == 1 && loaded.levelRequirement?.level == .third)
+        #expect(tls.settings.certificates.count == 1)
     }
 
     /// The expander and the schema scan the same text separately, and must agree on what a reference is.

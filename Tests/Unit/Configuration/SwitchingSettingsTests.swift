@@ -26,7 +26,7 @@ import Testing
         "port: 443, tls: { certificates: ['a'], clientCertificates: { authority: '/ca', mode: 'required', hosts: ['\(host)'] } }"
     }
 
-    private static let newSettings: [String] = [
+    private static let validSettings: [String] = [
         "virtualAddresses: ['10.0.0.1']",
         "\(web), routes: [], virtualAddresses: ['10.0.0.1/24']",
         "\(web), routes: [], virtualAddresses: [{ address: '10.0.0.1', needs: ['127.0.0.1:53'], prefer: 'gw1' }]",
@@ -44,15 +44,8 @@ import Testing
         withRoute("requestHeaders: { set: { A: '{clientCertificate}' } }"),
     ]
 
-    @Test(arguments: newSettings) func olderNodesNeverGetANewSetting(members: String) throws {
-        #expect(try Self.load(members).levelRequirement?.level == .fourth)
-    }
-
-    @Test(arguments: [
-        "accessLog: false", "rewrite: { host: 'a', cookies: false }", "requestHeaders: { remove: ['A-*'] }",
-    ])
-    func releasedFormsKeepTheirLevel(keys: String) throws {
-        #expect(try Self.load(Self.withRoute(keys)).levelRequirement?.level != .fourth)
+    @Test(arguments: validSettings) func thePreviousReleaseReadsEachSetting(members: String) throws {
+        #expect(try Self.load(members).levelRequirement == nil)
     }
 
     @Test func aPathParameterKeepsItsName() throws {
@@ -97,10 +90,10 @@ import Testing
         #expect(SubjectPattern(text)?.attributes == attributes)
     }
 
-    @Test func namesIssuersAndHostsOfClientCertificatesNeedLevelFive() throws {
+    @Test func acceptsNamesIssuersAndHostsOfClientCertificates() throws {
         let rules: [String] = ["DNS:a.test", "issuer:CN=a"].map { Self.withRoute("clientSubjects: ['\($0)']") }
         for members in rules + [Self.withListeners(Self.tls(askingOn: "a.test"))] {
-            #expect(try Self.load(members).levelRequirement?.level == .fifth)
+            #expect(throws: Never.self) { try Self.load(members) }
         }
     }
 

@@ -16,7 +16,6 @@ import Testing
 
     @Test func needsNoRoutesAndDefaultsToLeastConnections() throws {
         let loaded = try load("forwardTo: 'db', allow: '10.0.0.0/8'")
-        #expect(loaded.levelRequirement?.level == .third)
         #expect(loaded.warnings.isEmpty)
         #expect(loaded.value.listeners[0].forwarding?.allow.map(\.description) == ["10.0.0.0/8"])
         #expect(loaded.value.upstreams.map(\.algorithm) == [.leastConnections, .roundRobin])

@@ -31,16 +31,14 @@ import Testing
         file(#"{ path: "/", upstream: "unix:/run/app.sock" }"#),
         file(#"{ path: "/", upstream: "app", mirror: { upstream: "unix:/run/app.sock" } }"#),
     ])
-    func readsSocketsAtTheThirdLevel(text: String) throws {
+    func readsSockets(text: String) throws {
         let loaded = try load(text)
         #expect(loaded.value.upstreams.flatMap(\.backends).map(\.address.description) == ["unix:/run/app.sock"])
-        #expect(loaded.levelRequirement?.level == .third)
     }
 
     @Test func aHostNamedUnixStaysAHost() throws {
         let loaded = try load(Self.file(#"{ path: "/", upstream: "unix:8080" }"#, backends: #""unix:8080""#))
         #expect(loaded.value.upstreams.flatMap(\.names).map(\.description) == ["unix:8080", "unix:8080"])
-        #expect(loaded.levelRequirement?.level == .second)
     }
 
     @Test(arguments: [

@@ -19,7 +19,7 @@ extension SchemaField where Value == [AuthProvider] {
                 hint: "give them the same tls.authority"),
             default: [], parts: .refused,
             "Authentication methods that routes can list in auth, besides the built-in \"key\" and \"basic\"."
-        ).since(.second).definingNames.example(
+        ).definingNames.example(
             "[{ name: \"accounts\", type: \"jwt\", issuer: \"https://id.example.org\", audiences: [\"shop\"], "
                 + "keys: \"https://id.example.org/jwks.json\" }]")
     }
@@ -74,7 +74,7 @@ extension Schema where Value == AuthProvider {
             guard let provider = read(node, &reader) else { return nil }
             if !provider.selectsItsTokens, node["allowAnyAudience"]?.content != .boolean(true) {
                 reader.report(
-                    since: .sixth, at: node.offset,
+                    as: .unsafeSetting, at: node.offset,
                     "provider \(provider.name) would admit tokens that were issued for other services",
                     "add audiences: [\"NAME\"] with the aud of your tokens, or claims that only they have; if every "
                         + "token with these keys is for you, add allowAnyAudience: true")
@@ -89,7 +89,7 @@ extension Schema where Value == AuthProvider {
             guard let provider = read(node, &reader) else { return nil }
             if node["path"] == nil {
                 reader.report(
-                    since: .sixth, at: node.offset,
+                    as: .unsafeSetting, at: node.offset,
                     "provider \(provider.name) has no path, and would admit everybody if the auth server has a page at /",
                     "add the server's endpoint for gateways, such as path: \"/oauth2/auth\", or path: \"/\" if that is it"
                 )

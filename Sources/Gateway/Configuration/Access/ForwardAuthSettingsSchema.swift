@@ -36,21 +36,21 @@ extension SchemaFieldGroup where Value == ForwardAuthSettings {
         .optional(
             "host", Schema<String>.hostField, parts: .refused,
             "Host header of the request to the auth server. Default: the host that the client requested."
-        ).since(.third).example("\"auth.example.org\"")
+        ).example("\"auth.example.org\"")
     }
 
     private static var groupsHeader: SchemaField<String?> {
         .optional(
             "groupsHeader", Schema<String>.headerName(isAllowed: HeaderEdits.isUsableForIdentity), parts: .refused,
             "Header of the auth response that lists the consumer's groups. Default: no groups."
-        ).since(.third).example("\"X-Auth-Request-Groups\"")
+        ).example("\"X-Auth-Request-Groups\"")
     }
 
     private static var groupSeparators: SchemaField<String?> {
         .optional(
             "groupSeparators", Schema<String>.claimText, parts: .refused,
             "Characters that separate the groups in groupsHeader. Default: a comma."
-        ).since(.third).example("\"|\"")
+        ).example("\"|\"")
     }
 
     private static var clientHeaders: SchemaField<[String]> {
@@ -59,7 +59,7 @@ extension SchemaFieldGroup where Value == ForwardAuthSettings {
             .array(of: .headerName(isAllowed: HeaderEdits.isUsableForClients).distinct(), count: 0...16),
             default: ForwardAuthSettings.standardClientHeaders, parts: .refused,
             "Headers to copy from the auth response to the client. From a 2xx response, only Set-Cookie is copied."
-        ).since(.third)
+        )
     }
 }
 

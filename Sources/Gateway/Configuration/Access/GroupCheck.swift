@@ -60,7 +60,7 @@ private struct GroupSources {
             guard choices.count > 1 else { break }
             let hint: String = "write \(choices.joined(separator: " or "))"
             reader.report(
-                since: .sixth, at: offset,
+                as: .unsafeSetting, at: offset,
                 "\(quoted(entry)) matches that group from each auth method of route \(route.label)", hint)
         }
     }

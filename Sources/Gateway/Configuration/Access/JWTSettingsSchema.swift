@@ -40,14 +40,14 @@ extension SchemaFieldGroup where Value == JWTSettings {
             "keys", Schema<JWTSettings.KeySource>.tokenKeys, parts: .refused,
             "Keys that verify token signatures: a JWK set, or public keys or certificates in PEM, given as a URL, as a "
                 + "path or inline. Default: the keys that the discovery document of issuer names."
-        ).optional(since: .third).required(unless: "issuer").example("\"https://id.example.org/jwks.json\"")
+        ).required(unless: "issuer").example("\"https://id.example.org/jwks.json\"")
     }
 
     private static var tokenTypes: SchemaField<[String]> {
         .optional(
             "tokenTypes", .array(of: .claimText.distinct(), count: 0...16), default: [], parts: .refused,
             "The typ in the token's header must be one of these. Default: any type."
-        ).since(.third).example("[\"at+jwt\"]")
+        ).example("[\"at+jwt\"]")
     }
 
     private static var tokenCookie: SchemaField<String?> {
@@ -55,7 +55,7 @@ extension SchemaFieldGroup where Value == JWTSettings {
             "tokenCookie", Schema<String>.credentialName(of: "a cookie", { ASCIICharacterSet.token.contains($0) }),
             parts: .refused,
             "Cookie that carries the token if the request has no bearer token."
-        ).since(.third).example("\"access_token\"")
+        ).example("\"access_token\"")
     }
 
     private static var tokenQuery: SchemaField<String?> {
@@ -64,7 +64,7 @@ extension SchemaFieldGroup where Value == JWTSettings {
             Schema<String>.credentialName(of: "a query parameter", { ASCIICharacterSet.unreserved.contains($0) }),
             parts: .refused,
             "Query parameter that carries the token if the request has no bearer token. The access log hides its value."
-        ).since(.third).example("\"access_token\"")
+        ).example("\"access_token\"")
     }
 
     private static var forwardToken: SchemaField<Bool> {
@@ -72,14 +72,13 @@ extension SchemaFieldGroup where Value == JWTSettings {
             "forwardToken", .boolean, default: false, parts: .refused,
             "Leave the verified token in the request to the backend."
         )
-        .since(.third)
     }
 
     static var allowUnverifiedEmail: SchemaField<Bool> {
         .optional(
             "allowUnverifiedEmail", .boolean, default: false, parts: .refused,
             "Use the email claim even if email_verified is false. Only safe if people cannot choose their addresses."
-        ).since(.fourth)
+        )
     }
 
     static var tls: SchemaField<String?> {
@@ -89,7 +88,7 @@ extension SchemaFieldGroup where Value == JWTSettings {
         return .optional(
             "tls", Schema<String>.object(authority, make: { $0 }), parts: .refused,
             "TLS settings for connections to the issuer. Default: trust the system's CA certificates."
-        ).since(.third).example("{ authority: \"/etc/gwnode/id-ca.pem\" }")
+        ).example("{ authority: \"/etc/gwnode/id-ca.pem\" }")
     }
 
     private static var algorithms: SchemaField<[JWTAlgorithm]> {
@@ -138,7 +137,7 @@ extension SchemaFieldGroup where Value == JWTSettings {
             "groupSeparators", Schema<String>.claimText, parts: .refused,
             "Characters that separate groups if the groups claim is a string. Default: a string is one group, "
                 + "except that scope and scp are split at spaces and commas."
-        ).since(.third).example("\" ,\"")
+        ).example("\" ,\"")
     }
 }
 
@@ -175,9 +174,10 @@ extension Schema where Value == JWTSettings.KeySource {
                     at: node.offset, "not a valid URL, so every token is refused",
                     "use a URL such as \"https://id.example.org/jwks.json\"")
             }
-            if case .inline(let text)? = keys, let document = try? JWTKeyDocument(Array(text.utf8)) {
-                if document.needsThirdLevel { reader.requireLevel(.third) }
-                if let defect = document.defect { reader.warn(at: node.offset, "\(defect)", "list the keys in use") }
+            if case .inline(let text)? = keys, let document = try? JWTKeyDocument(Array(text.utf8)),
+                let defect = document.defect
+            {
+                reader.warn(at: node.offset, "\(defect)", "list the keys in use")
             }
             return keys
         }

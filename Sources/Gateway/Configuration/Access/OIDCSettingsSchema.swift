@@ -40,7 +40,7 @@ extension SchemaFieldGroup where Value == OIDCSettings {
                 hint: "use a URL such as \"https://id.example.org\", without /.well-known/openid-configuration"),
             parts: .refused,
             "URL of the OpenID Connect provider, exactly as its discovery document states it."
-        ).since(.third).example("\"https://id.example.org\"")
+        ).example("\"https://id.example.org\"")
     }
 
     private static var clientID: SchemaField<String> {
@@ -94,14 +94,14 @@ extension SchemaFieldGroup where Value == OIDCSettings {
             "keepGroups", .array(of: .claimText.distinct(), count: 0...100), default: [], parts: .refused,
             "Groups that backends need. If a person has too many for one cookie, the session keeps only these and those "
                 + "that routes and rate limits name. A final * matches any rest."
-        ).since(.fourth).example("[\"grafana-*\"]")
+        ).example("[\"grafana-*\"]")
     }
 
     private static var forwardToken: SchemaField<OIDCSettings.ForwardedToken?> {
         .optional(
             "forwardToken", Schema<OIDCSettings.ForwardedToken>.choice, parts: .refused,
             "Token that backends receive as Authorization: Bearer. A session then ends when its token does. Default: none."
-        ).since(.fourth).example("\"accessToken\"")
+        ).example("\"accessToken\"")
     }
 
     private static var authorizationParameters: SchemaField<[OIDCSettings.Parameter]> {
@@ -124,7 +124,7 @@ extension SchemaFieldGroup where Value == OIDCSettings {
             "authorizationParameters",
             entries.map(write: { _ in "{}" }) { $0.map { OIDCSettings.Parameter(name: $0.key, value: $0.value) } },
             default: [], parts: .refused, "Further parameters of the authorization request."
-        ).since(.fourth).example("{ audience: \"https://api.example.org\" }")
+        ).example("{ audience: \"https://api.example.org\" }")
     }
 
     private static var discoveryURL: SchemaField<String?> {
@@ -133,7 +133,7 @@ extension SchemaFieldGroup where Value == OIDCSettings {
             Schema<String>.claimText.rule({ HTTPURL($0) != nil }, message: "not a URL", hint: "use an HTTPS URL"),
             parts: .refused,
             "URL of the discovery document, which must still name issuer. Default: the issuer's well-known one."
-        ).since(.fourth).example("\"https://id.example.org/.well-known/openid-configuration?appid=gateway\"")
+        ).example("\"https://id.example.org/.well-known/openid-configuration?appid=gateway\"")
     }
 
     private static var signOutAtIssuer: SchemaField<Bool> {

@@ -27,11 +27,6 @@ extension Schema where Value == String {
                 throw SchemaValueError(message: "\(quoted(text)) is not a consumer or group", hint: "use \(expected)")
             }
             return text
-        }.requiring(.third) { APIConsumers.isName($0) && !isName($0) }.requiring(.fifth) { entry in
-            switch ConsumerSelector(entry) {
-            case .localGroup, .providerGroup: true
-            case .consumer, .group: false
-            }
         }
     }
 

@@ -47,8 +47,7 @@ package struct GrantViolation: Hashable, Sendable, CustomStringConvertible {
         case .route(_, .dropMirror): "the route's requests are not mirrored"
         case .route(_, .disable): "the route responds with 503"
         case .upstream(_, .dropBackends): "these backends are not used"
-        case .upstream(_, .resetHealthCheck):
-            "the upstream's backends get TCP checks; a program runs until the feature level is 5"
+        case .upstream(_, .resetHealthCheck): "the upstream's backends get TCP checks"
         case .upstream(_, .dropScaling): "the upstream is not scaled"
         case .upstream(_, .disable): "the upstream has no backends"
         case .routesOfPolicy: "no route gets this setting"
@@ -72,7 +71,7 @@ extension SchemaReadingContext {
         else { return report(at: offset, message, hint()) }
         let violation = GrantViolation(path: currentPath, message: message, remedy: remedy)
         part?.violations.append(violation)
-        if count < Self.maximumProblems { report(since: .fifth, at: offset, message, hint()) }
+        if count < Self.maximumProblems { report(as: .invalidUnlessStored, at: offset, message, hint()) }
     }
 
     /// Enforces what the key at the current key path declares. Values that need more than their own text are left to

@@ -7,7 +7,7 @@ extension SchemaField where Value == [PartGrant] {
         .optional(
             "parts", .partGrants, default: [], parts: .refused,
             "What each part may use. A part without an entry may use everything, and no limited token can change it."
-        ).since(.third).example("[{ name: \"shop\", hosts: [\"shop.example.org\"], backends: [\"10.1.0.0/16\"] }]")
+        ).example("[{ name: \"shop\", hosts: [\"shop.example.org\"], backends: [\"10.1.0.0/16\"] }]")
     }
 }
 
@@ -53,13 +53,13 @@ extension Schema where Value == PartGrant {
         names(
             "requiredPolicies", of: .name.reference(to: "policies[].name", "policy"),
             "Policies of the main file that apply to all routes of the part, which cannot override them."
-        ).since(.fourth),
+        ),
         names(
             "variables", of: .text("the name of an environment variable") { $0 },
             "Environment variables that the part may use when it is applied without its own token."
-        ).since(.fifth).example("[\"SHOP_HOST\"]"),
+        ).example("[\"SHOP_HOST\"]"),
         names("programs", of: .name, "Programs in the node file's checks that the part may run against its backends.")
-            .since(.fifth).example("[\"galera\"]"),
+            .example("[\"galera\"]"),
         directory,
         make: PartGrant.init
     ).rule(
@@ -115,7 +115,7 @@ extension Schema where Value == PartGrant {
             "directory", path, parts: .refused,
             "End of the path of the team's directory. Without `--part`, a file in it can only be a part with this directory. "
                 + "Default: a directory with the part's name."
-        ).since(.fifth).example("\"teams/shop\"")
+        ).example("\"teams/shop\"")
     }
 
     private static func names(_ key: String, of name: Schema<String>, _ documentation: String) -> SchemaField<[String]>

@@ -91,7 +91,7 @@ struct RequiredAccess {
         let namesakes = own.listElements.filter { name in
             !name.isInherited && ownNames.contains(name.string ?? "") && !listed.contains(name)
         }
-        // Namesakes must not raise the feature level of a file that a release has accepted.
+        // A stored part must keep the limits that it had, so namesakes fill a short list only up to its former maximum.
         let isLegacy = listed.count <= GatewayLimits.legacyRateLimitsPerRoute
         let limit = isLegacy ? GatewayLimits.legacyRateLimitsPerRoute : GatewayLimits.rateLimitsPerRoute
         joined.content = .array(listed + namesakes.prefix(max(limit - listed.count, 0)))

@@ -22,7 +22,7 @@ extension Schema where Value == CORSPolicy? {
 
     private static var origins: SchemaField<[String]> {
         .optional(
-            "origins", .oneOrMore(.corsOriginWithLevel, upTo: 64), default: [anyOrigin], parts: .allowed,
+            "origins", .oneOrMore(.corsOrigin, upTo: 64), default: [anyOrigin], parts: .allowed,
             "Allowed origins (scheme, host and port). One `*` can stand for subdomains, a part of the first label or "
                 + "the port. \"*\" alone matches any origin, and \"null\" local files and sandboxed frames."
         ).example("[\"https://shop.example.org\", \"https://*.example.com\"]")
@@ -90,18 +90,6 @@ extension CORSPolicy.Origin {
 }
 
 extension Schema where Value == String {
-    /// Released versions know an asterisk only as the first label, and do not know the opaque origin.
-    fileprivate static var corsOriginWithLevel: Schema {
-        let origin = corsOrigin
-        return Schema(origin.shape, write: origin.write) { node, reader in
-            guard let text = origin.read(node, &reader) else { return nil }
-            if text == opaqueOrigin || text != anyOrigin && text.contains("*") && !text.contains("://*.") {
-                reader.requireLevel(.third)
-            }
-            return text
-        }
-    }
-
     /// The schema of an origin, which it normalizes to the form that browsers send.
     static var corsOrigin: Schema {
         let expected =

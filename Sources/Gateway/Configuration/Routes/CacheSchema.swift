@@ -32,14 +32,14 @@ extension Schema where Value == CachePolicy? {
         .optional(
             "heuristicLifetime", .duration(from: .zero, to: .seconds(31_536_000)), default: .zero, parts: .allowed,
             "Cache responses that state no lifetime for a tenth of the time since Last-Modified, up to this long."
-        ).since(.third).example("\"1h\"")
+        ).example("\"1h\"")
     }
 
     private static var staleIfError: SchemaField<Nanoseconds> {
         .optional(
             "staleIfError", .duration(from: .zero, to: .seconds(31_536_000)), default: .zero, parts: .allowed,
             "How long to serve an expired response while the backend fails, unless its Cache-Control says otherwise."
-        ).since(.third).example("\"1h\"")
+        ).example("\"1h\"")
     }
 
     private static var key: SchemaField<CachePolicy.Key> {
@@ -60,7 +60,7 @@ extension Schema where Value == CachePolicy? {
         .optional(
             "ignoreSetCookie", .boolean, default: false, parts: .allowed,
             "Cache responses despite Set-Cookie, and remove that header from those that are cached."
-        ).since(.third).example("true")
+        ).example("true")
     }
 
     private static var askOtherNodes: SchemaField<Bool> {
@@ -84,7 +84,7 @@ extension Schema where Value == CachePolicy.Key {
         .optional(
             "ignoreQuery", .ignoredNames, default: [], parts: .allowed,
             "Query parameters to leave out of the cache key. Backends still get them."
-        ).since(.third).example("[\"utm_*\", \"gclid\"]"),
+        ).example("[\"utm_*\", \"gclid\"]"),
         make: { query, headers, ignoreQuery in CachePolicy.Key(query: query, headers: headers, ignoreQuery: ignoreQuery)
         }
     ).rule(
@@ -102,7 +102,6 @@ extension Schema where Value == CachePolicy.IgnoredCookies {
             guard names.shape.accepts(node.content) else {
                 return Schema<Bool>.boolean.read(node, &reader).map { $0 ? .all : .named([]) }
             }
-            reader.requireLevel(.third)
             return names.read(node, &reader).map { .named($0) }
         }
     }()

@@ -27,7 +27,7 @@ extension Schema where Value == HeaderEdits {
             "statuses", entries.map(write: { _ in "{}" }) { $0.map(StatusHeaderEdits.init) }, default: [],
             parts: .allowed,
             "Further edits, keyed by status code or range. If several match, the narrowest range wins."
-        ).since(.third).example("{ \"500-599\": { set: { \"Retry-After\": \"60\" } } }")
+        ).example("{ \"500-599\": { set: { \"Retry-After\": \"60\" } } }")
     }
 
     private static func isEditableInResponses(_ name: String) -> Bool {
@@ -50,7 +50,7 @@ extension Schema where Value == HeaderEdits {
             "keep", .array(of: name, count: 0...maximumNames), default: [], parts: .allowed,
             "Identity headers to accept, unless this route's auth sets them: those of claimHeaders or copyHeaders from "
                 + "clients, and those such as X-Forwarded-User from trusted proxies."
-        ).since(.third).example("[\"X-Tenant\"]")
+        ).example("[\"X-Tenant\"]")
     }
 
     private static func changes(of value: Schema<Template>, isAllowed: @escaping @Sendable (String) -> Bool)
@@ -87,7 +87,6 @@ extension Schema where Value == HeaderEdits {
             guard let edits = read(node, &reader) else { return nil }
             guard case .object(let members)? = node["set"]?.content else { return edits }
             for member in members where !ReplacedForwardingFields(named: member.key).isEmpty {
-                reader.requireLevel(.fifth)
                 guard reader.part?.scope.grant != nil, !member.value.isInherited else { continue }
                 reader.reportViolation(
                     at: member.value.offset, "a part with a grant cannot set \(member.key)",

@@ -33,7 +33,6 @@ extension Schema where Value == RouteMatchConditions.ValueTest {
             if let parts = reader.secretParts(of: node) {
                 let secret = SecretText(parts: parts, allowedBytes: 1...1024)
                 if secret.secretNames.isEmpty { return text.read(node, &reader).map { .equal($0) } }
-                reader.requireLevel(.fourth)
                 return .secret(secret)
             }
             reader.report(at: node.offset, "found \(node.kind)", "use \(expected)")
@@ -95,7 +94,7 @@ extension SchemaReadingContext {
     mutating func warnOfEscapedRange(in regex: String, at offset: Int) {
         guard LinearRegex.hasEscapedRange(regex) else { return }
         warn(
-            at: offset, "a `-` after an escaped character makes a range, but was a literal up to gwnode 0.3.0",
+            at: offset, "a `-` after an escaped character makes a range, not a literal `-`",
             "for a literal, put the `-` last in the class; for a range, start it without an escape, as in [.-9]")
     }
 

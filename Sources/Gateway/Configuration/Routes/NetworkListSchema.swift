@@ -11,7 +11,6 @@ extension Schema where Value == NetworkList {
             guard let elements = node.elements, elements.count > GatewayLimits.shortListNetworks else {
                 return short.read(node, &reader)
             }
-            reader.requireLevel(.fifth)
             return LongNetworkLists.list(writtenAs: reader.literal(of: node)) { long.read(node, &reader) }
         }.readOnce()
     }

@@ -10,7 +10,6 @@ extension Schema where Value == String {
             guard let text = node.string, text.hasPrefix("/"), text.utf8.contains(UInt8(ascii: "{")),
                 text.utf8.count <= 1024
             else { return literalPath.read(node, &reader) }
-            reader.requireLevel(.third)
             var pattern = PathPattern(text)
             do throws(SchemaValueError) {
                 try pattern.checkParameters()

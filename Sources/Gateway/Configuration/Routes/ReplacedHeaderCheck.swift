@@ -17,7 +17,7 @@ extension Schema where Value == GatewayConfiguration {
                     reader.inside(key: "routes") { reader in
                         reader.inside(index: index) { reader in
                             guard isUnsafe else { return reader.warn(at: value.offset, message, finding.hint) }
-                            reader.report(since: .sixth, at: value.offset, message, finding.hint)
+                            reader.report(as: .unsafeSetting, at: value.offset, message, finding.hint)
                         }
                     }
                 }

@@ -11,7 +11,7 @@ extension Schema where Value == RouteRewrite {
         .optional(
             "path", Schema<Template>.replacementPath, parts: .allowed,
             "Replaces the whole path, and can add a query. It can use the route's parameters, `{rest}` and `{path}`."
-        ).since(.third).example("\"/v2{rest}\""),
+        ).example("\"/v2{rest}\""),
         .optional(
             "host", Schema<String>.hostField, parts: .allowed,
             "Host header to send to backends. Default: the one that the client sent."
@@ -21,11 +21,11 @@ extension Schema where Value == RouteRewrite {
             "Translate the backend's URLs in Location, Content-Location and Refresh to public ones, "
                 + "and WebDAV's Destination the other way. \"backend\" translates only URLs that name the backend. "
                 + "Default: true if the path or host is rewritten."
-        ).since(.third).example("false"),
+        ).example("false"),
         .optional(
             "cookies", .cookies, default: RouteRewrite.Cookies(), parts: .allowed,
             "Translate the Path and Domain of the backend's cookies to public ones. An object also adds attributes."
-        ).since(.third).example("false"),
+        ).example("false"),
         make: RouteRewrite.init
     ).rule(
         at: "path", { $0.prefix == nil || $0.path == nil }, message: "the route also has replacePrefix",
@@ -33,7 +33,7 @@ extension Schema where Value == RouteRewrite {
     ).orShorthand(Schema<String>.routePath.shape) { [JSON5Member(implied: "replacePrefix", $0)] }
 
     private static var locations: Schema<RouteRewrite.Locations> {
-        .boolean(true: .all, false: .off, or: "backend", meaning: .backend, since: .fifth)
+        .boolean(true: .all, false: .off, or: "backend", meaning: .backend)
     }
 }
 
@@ -43,12 +43,11 @@ extension Schema where Value == RouteRewrite.Cookies {
             .optional(
                 "secure", .boolean, default: false, parts: .allowed,
                 "Add Secure, so that browsers send the cookies only over HTTPS."
-            ).since(.fourth),
+            ),
             .optional(
                 "httpOnly", .boolean, default: false, parts: .allowed,
                 "Add HttpOnly, so that scripts cannot read the cookies."
-            )
-            .since(.fourth),
+            ),
             make: { RouteRewrite.Cookies(addsSecure: $0, addsHTTPOnly: $1) }
         ).orBoolean(meaning: { RouteRewrite.Cookies(areTranslated: $0) })
     }

@@ -14,21 +14,21 @@ enum RouteActionSchema {
     static let split = SchemaField<[WeightedUpstream]?>.optional(
         "split", Schema<[WeightedUpstream]>.split, parts: .allowed,
         "Split clients across several upstreams by weight. Each client stays on one until the weights change."
-    ).since(.second).example("[{ upstream: \"stable\", weight: 95 }, { upstream: \"beta\", weight: 5 }]")
+    ).example("[{ upstream: \"stable\", weight: 95 }, { upstream: \"beta\", weight: 5 }]")
 
     static let redirect = SchemaField<RouteRedirect?>.optional(
         "redirect", Schema<RouteRedirect>.redirect, parts: .allowed, "Redirect clients to another URL."
-    ).since(.second).example("{ to: \"https://www.example.org{path}{query}\" }")
+    ).example("{ to: \"https://www.example.org{path}{query}\" }")
 
     static let respond = SchemaField<FixedRouteResponse?>.optional(
         "respond", Schema<FixedRouteResponse>.respond, parts: .allowed, "Respond directly, without a backend."
-    ).since(.second).example("{ status: 503, body: \"Back at noon.\" }")
+    ).example("{ status: 503, body: \"Back at noon.\" }")
 
     static let files = SchemaField<RouteFiles?>.optional(
         "files", Schema<RouteFiles>.files, parts: .refused,
         "Serve the files of a directory. A string is short for its root. With upstream or split, backends get the "
             + "requests that have no file."
-    ).since(.third).example("{ root: \"/srv/app\", fallback: \"/index.html\" }")
+    ).example("{ root: \"/srv/app\", fallback: \"/index.html\" }")
 
     static let group = {
         let group = SchemaFieldGroup(upstream, split, redirect, respond, files) {
@@ -53,7 +53,6 @@ enum RouteActionSchema {
             if key == files.key { rejectKeysUnusedByFiles(members, &reader) }
             if hasUpstream, let node = members[files.key] {
                 reader.inside(key: files.key) { reader in
-                    reader.requireLevel(.fourth)
                     if result?.files?.sendsPHPSources == true {
                         reader.report(
                             at: node.offset, "a route with an upstream never sends PHP sources",
@@ -131,12 +130,7 @@ extension Schema where Value == String {
             guard case .string(let text) = node.content, text.contains(":") else {
                 return nameSchema.read(node, &reader)
             }
-            if let url = try? HTTPURL(backend: text) {
-                reader.noteAlternativeSpelling()
-                if url.hostPort.host.hasSuffix(".") { reader.requireLevel(.third) }
-                return url.upstreamName
-            }
-            reader.requireLevel(.second)
+            if let url = try? HTTPURL(backend: text) { return url.upstreamName }
             return address.read(node, &reader)?.description
         }
     }

@@ -1,13 +1,11 @@
 import HTTP
 import Model
 
-/// A route that is not more specific than an earlier one with the same host and path.
+/// A route that cannot be added to the earlier ones with the same host and path.
 struct RouteConflict: Equatable {
     enum Kind: Equatable {
         /// The two routes match exactly the same requests, so the later one would get none.
         case duplicate(key: String)
-        /// A request may match both routes, and then gets the earlier one. This needs feature level 3.
-        case tie
         /// So many routes share one host and path that testing each request against all of their conditions would be
         /// too slow.
         case tooMany(key: String)
@@ -18,11 +16,9 @@ struct RouteConflict: Equatable {
     var second: Int
     var kind: Kind
 
-    /// Returns the error for this conflict, or nil if the order of the file resolves it.
-    func problem(firstOnLine line: Int) -> (message: String, hint: String)? {
+    func problem(firstOnLine line: Int) -> (message: String, hint: String) {
         switch kind {
         case .duplicate(let key): ("\(quoted(key)) is listed twice", "the first is on line \(line)")
-        case .tie: nil
         case .tooMany(let key):
             (
                 "there are more than \(RouteConflict.maxRoutesPerKey) routes for \(quoted(key))",
@@ -46,9 +42,7 @@ struct RouteConflict: Equatable {
                 let shape = segments.map { if case .literal(let text) = $0 { text } else { "{}" } }
                 for host in route.hosts {
                     let key = HostPathKey(host: host, path: "/" + shape.joined(separator: "/"), type: route.pathType)
-                    if found == nil || found?.kind == .tie {
-                        found = conflict(of: entry, at: key, with: entriesByKey[key] ?? [], in: routes) ?? found
-                    }
+                    found = found ?? conflict(of: entry, at: key, with: entriesByKey[key] ?? [], in: routes)
                     entriesByKey[key, default: []].append(entry)
                 }
             }
@@ -93,11 +87,11 @@ struct RouteConflict: Equatable {
             return RouteConflict(first: others[0].index, second: entry.index, kind: .tooMany(key: key.description))
         }
         let route = routes[entry.index]
-        let ties = others.filter { $0.rank == entry.rank && !routes[$0.index].excludes(route) }
-        if let same = ties.first(where: { $0.regexes == entry.regexes && routes[$0.index].hasConditions(of: route) }) {
-            return RouteConflict(first: same.index, second: entry.index, kind: .duplicate(key: key.description))
+        let same: Entry? = others.first { other in
+            other.rank == entry.rank && other.regexes == entry.regexes && !routes[other.index].excludes(route)
+                && routes[other.index].hasConditions(of: route)
         }
-        return ties.first.map { RouteConflict(first: $0.index, second: entry.index, kind: .tie) }
+        return same.map { RouteConflict(first: $0.index, second: entry.index, kind: .duplicate(key: key.description)) }
     }
 }
 

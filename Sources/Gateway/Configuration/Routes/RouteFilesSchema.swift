@@ -49,8 +49,7 @@ extension Schema where Value == RouteFiles {
         .optional(
             "notFound", Schema<String>.pathBelowRoot, parts: .refused,
             "File to send with status 404 for paths that do not exist."
-        )
-        .since(.fourth).example("\"/404.html\"")
+        ).example("\"/404.html\"")
     }
 
     private static var extensions: SchemaField<[String]> {
@@ -59,28 +58,28 @@ extension Schema where Value == RouteFiles {
         return .optional(
             "extensions", .array(of: name.distinct(), count: 0...4), default: [], parts: .refused,
             "Extensions to try for a path that names no file, so that /about can be about.html."
-        ).since(.fourth).example("[\"html\"]")
+        ).example("[\"html\"]")
     }
 
     private static var keepPath: SchemaField<Bool> {
         .optional(
             "keepPath", .boolean, default: false, parts: .refused,
             "Look up the whole path below root, including the route's own path."
-        ).since(.fourth)
+        )
     }
 
     private static var followLinks: SchemaField<Bool> {
         .optional(
             "followLinks", .boolean, default: false, parts: .refused,
             "Follow symbolic links out of root, to anywhere within fileRoots."
-        ).since(.fourth)
+        )
     }
 
     private static var ignoreHtaccess: SchemaField<Bool> {
         .optional(
             "ignoreHtaccess", .boolean, default: false, parts: .refused,
             "Also serve directories that an .htaccess protects."
-        ).since(.fifth)
+        )
     }
 
     private static var sendPHPSources: SchemaField<Bool> {

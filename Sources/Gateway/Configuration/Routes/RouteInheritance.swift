@@ -93,7 +93,7 @@ struct RouteInheritance {
             let place: String = ["host", "path"].compactMap { route[$0]?.listElements.first?.string }.joined()
             reader.inside(key: key) { reader in
                 reader.report(
-                    since: .sixth, at: own.offset, "an empty list restricts nobody on \(place)",
+                    as: .unsafeSetting, at: own.offset, "an empty list restricts nobody on \(place)",
                     "remove \(key) if you mean that; to refuse everybody, use respond: { status: 403 }")
             }
         }

@@ -16,8 +16,7 @@ extension Schema where Value == [Route] {
             var isValid = true
             for conflict in RouteConflict.find(in: routes) {
                 reader.inside(index: conflict.second) { reader in
-                    guard let problem = conflict.problem(firstOnLine: reader.line(at: elements[conflict.first].offset))
-                    else { return reader.requireLevel(.third) }
+                    let problem = conflict.problem(firstOnLine: reader.line(at: elements[conflict.first].offset))
                     reader.report(at: elements[conflict.second].offset, problem.message, problem.hint)
                     isValid = false
                 }
@@ -26,7 +25,7 @@ extension Schema where Value == [Route] {
                 let line: Int = reader.line(at: elements[first].offset)
                 reader.inside(index: second) { reader in
                     reader.report(
-                        since: .sixth, at: elements[second].offset,
+                        as: .unsafeSetting, at: elements[second].offset,
                         "route \(routes[second].label) has the path of an earlier one in another encoding, so their order decides",
                         "list both spellings in the path of the route on line \(line)")
                 }

@@ -23,14 +23,14 @@ extension Schema where Value == RouteMatchConditions {
         .optional(
             "cookies", conditions(key: checkCookieName), default: [], parts: .allowed,
             "Cookies to match, with the same tests as headers."
-        ).since(.third).example("{ beta: \"1\" }"),
+        ).example("{ beta: \"1\" }"),
         .optional(
             "clients",
             Schema<[IPNetwork]>.networks.rule(
-                since: .sixth, { !$0.isEmpty }, message: "an empty list matches every client",
+                as: .unsafeSetting, { !$0.isEmpty }, message: "an empty list matches every client",
                 hint: "list a network, or remove the route"), default: [], parts: .allowed,
             "Client networks to match. Other clients get the next best route. Default: all clients."
-        ).withoutWrittenDefault.since(.third).example("[\"10.0.0.0/8\"]"),
+        ).withoutWrittenDefault.example("[\"10.0.0.0/8\"]"),
         make: { methods, headers, query, path, cookies, clients in
             RouteMatchConditions(
                 methods: methods, headers: headers, query: query, path: path, cookies: cookies, clients: clients)
@@ -53,7 +53,6 @@ extension Schema where Value == RouteMatchConditions {
                 { $0.filter(\.testsHost).allSatisfy { if case .regex = $0.test { true } else { false } } },
                 message: "Host can only be matched with a regex", hint: "use the route's host key"
             )
-            .requiring(.fifth) { $0.contains(where: \.testsHost) }
     }
 
     private static func checkCookieName(_ name: String) throws(SchemaValueError) {

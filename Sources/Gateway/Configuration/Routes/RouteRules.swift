@@ -3,8 +3,7 @@ import Model
 
 /// Validation rules that check routes against the rest of the gateway file.
 extension GatewayConfiguration {
-    /// Whether no route mirrors to an upstream that uses the PROXY protocol. Released versions reject such a file, so
-    /// allowing it would take a feature level.
+    /// Whether no route mirrors to an upstream that uses the PROXY protocol.
     var neverMirrorsWithProxyProtocol: Bool {
         let proxyProtocolUpstreams = Set(upstreams.lazy.filter { $0.proxyProtocol != nil }.map(\.name))
         let mirrored = proxyProtocolUpstreams.isEmpty ? [] : routes.compactMap { $0.behavior.mirror?.upstream }

@@ -62,7 +62,7 @@ extension Schema where Value == Route {
                 count: 0...InheritableRouteSettings.maximumPolicies),
             default: [], parts: .within([.policies]),
             "Names of policies whose settings apply to this route. The route's own settings take precedence."
-        ).since(.second).example("[\"api\"]"), make: { $0 })
+        ).example("[\"api\"]"), make: { $0 })
 
     private static let selector = SchemaFieldGroup(
         name, host, path, pathType, caseSensitive, match, listeners, everyHost, priority, precedesRedirect,
@@ -79,14 +79,13 @@ extension Schema where Value == Route {
             "splitCookie", Schema<String>.name, parts: .allowed,
             "Name of a cookie that the gateway sets to keep each browser on one upstream of the split. "
                 + "Default: clients are assigned by address."
-        ).since(.third).example("\"release\""), make: { $0 })
+        ).example("\"release\""), make: { $0 })
 
     private static var name: SchemaField<String?> {
         .optional(
             "name", Schema<String>.name.distinct(), parts: .allowed,
             "Name of the route, used in metrics, messages and commands."
-        )
-        .since(.second).example("\"orders\"")
+        ).example("\"orders\"")
     }
 
     private static var host: SchemaField<[HostPattern]> {
@@ -102,22 +101,21 @@ extension Schema where Value == Route {
             "path", .oneOrMore(.pathPattern, upTo: 100), default: ["/"], parts: .within([.paths]),
             "Path prefixes to match, in whole segments: \"/api\" matches \"/api/users\" but not \"/apis\". "
                 + "A segment such as `{id}` or `{id:[0-9]+}` is a parameter."
-        ).optional(since: .third).required(unless: "host").example("[\"/api\", \"/v1\"]")
+        ).required(unless: "host").example("[\"/api\", \"/v1\"]")
     }
 
     private static var pathType: SchemaField<Route.PathType> {
         .optional(
             "pathType", .choice, default: Route.PathType.prefix, parts: .allowed,
             "How path is matched. \"exact\" matches only the path itself and takes precedence over \"prefix\"."
-        ).since(.second).example("\"exact\"")
+        ).example("\"exact\"")
     }
 
     private static var match: SchemaField<RouteMatchConditions> {
         .optional(
             "match", .routeMatch, default: .all, parts: .allowed,
             "Additional conditions on the method, headers, query, path, cookies and client."
-        )
-        .since(.second).example("{ methods: [\"POST\"], headers: { \"X-Beta\": \"1\" } }")
+        ).example("{ methods: [\"POST\"], headers: { \"X-Beta\": \"1\" } }")
     }
 
     private static var listeners: SchemaField<[String]> {
@@ -127,35 +125,35 @@ extension Schema where Value == Route {
                 of: .name.distinct().reference(to: "listeners[].name", "listener"),
                 count: 0...GatewayConfiguration.Limit.listeners), default: [], parts: .allowed,
             "Names of the listeners that this route applies to. Default: all listeners."
-        ).since(.second).example("[\"internal\"]")
+        ).example("[\"internal\"]")
     }
 
     private static var everyHost: SchemaField<Bool> {
         .optional(
             "everyHost", .boolean, default: false, parts: .refused,
             "Let a route without host compete with each host's own routes, so that the longer path wins."
-        ).since(.second).example("true")
+        ).example("true")
     }
 
     private static var caseSensitive: SchemaField<Bool> {
         .optional(
             "caseSensitive", .boolean, default: true, parts: .allowed,
             "Whether the case of ASCII letters matters in path and its regular expressions."
-        ).since(.third).example("false")
+        ).example("false")
     }
 
     private static var priority: SchemaField<Int> {
         .optional(
             "priority", .integer(-10_000...10_000), default: 0, parts: .allowed,
             "Among the routes that match a request, the highest priority wins, however specific the others are."
-        ).since(.third).example("10")
+        ).example("10")
     }
 
     private static var precedesRedirect: SchemaField<Bool> {
         .optional(
             "precedesRedirect", .boolean, default: false, parts: .allowed,
             "Serve this route even on a listener with redirectTo, as certbot's challenges need it."
-        ).since(.fourth).example("true")
+        ).example("true")
     }
 
     private static func withoutTrailingSlash(_ path: String) -> String {

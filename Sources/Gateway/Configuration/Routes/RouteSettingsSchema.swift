@@ -74,60 +74,59 @@ extension InheritableRouteSettings {
     private static var rewrite: SchemaField<RouteRewrite> {
         .optional(
             "rewrite", .rewrite, default: .none, parts: .allowed, "Change the path or host that the backends receive."
-        ).since(.second).example("\"/\"")
+        ).example("\"/\"")
     }
 
     private static var requestHeaders: SchemaField<HeaderEdits> {
         .optional(
             "requestHeaders", .requestHeaders, default: .none, parts: .allowed, "Set, add or remove request headers."
-        ).since(.second).example("{ set: { \"X-Env\": \"prod\" }, remove: [\"X-Debug\"] }")
+        ).example("{ set: { \"X-Env\": \"prod\" }, remove: [\"X-Debug\"] }")
     }
 
     private static var responseHeaders: SchemaField<HeaderEdits> {
         .optional(
             "responseHeaders", .responseHeaders, default: .none, parts: .allowed, "Set, add or remove response headers."
-        ).since(.second).example("{ set: { \"Cache-Control\": \"no-store\" }, remove: [\"Server\"] }")
+        ).example("{ set: { \"Cache-Control\": \"no-store\" }, remove: [\"Server\"] }")
     }
 
     private static var securityHeaders: SchemaField<Bool> {
         .optional(
             "securityHeaders", .boolean, default: false, parts: .allowed,
             "Add X-Content-Type-Options, X-Frame-Options and Referrer-Policy, unless the backend sends them."
-        ).since(.second).example("true")
+        ).example("true")
     }
 
     private static var allow: SchemaField<NetworkList> {
         .optional(
             "allow", .networkList, default: NetworkList.empty, parts: .allowed,
             "Client networks to allow. Other clients get 403. Default: all clients that deny does not match."
-        ).withoutWrittenDefault.since(.second).example("[\"10.0.0.0/8\"]")
+        ).withoutWrittenDefault.example("[\"10.0.0.0/8\"]")
     }
 
     private static var deny: SchemaField<NetworkList> {
         .optional(
             "deny", .networkList, default: NetworkList.empty, parts: .allowed,
             "Client networks to reject with 403. If allow and deny both match, the more specific network wins."
-        )
-        .since(.second).example("[\"10.6.0.0/16\"]")
+        ).example("[\"10.6.0.0/16\"]")
     }
 
     private static var cors: SchemaField<CORSPolicy?> {
         .optional(
             "cors", .cors, default: nil, parts: .allowed,
             "CORS policy. true: allow all origins, without credentials. false: leave CORS to the backends."
-        ).since(.second).example("{ origins: [\"https://shop.example.org\"] }")
+        ).example("{ origins: [\"https://shop.example.org\"] }")
     }
 
     private static var errors: SchemaField<[ErrorPage]> {
         .optional(
             "errors", .errorPages, default: [], parts: .allowed,
             "Custom error pages, keyed by status code or range. If several match, the narrowest range wins."
-        ).since(.second).example("{ \"500-599\": { body: \"<h1>Back soon</h1>\", type: \"text/html\" } }")
+        ).example("{ \"500-599\": { body: \"<h1>Back soon</h1>\", type: \"text/html\" } }")
     }
 
     private static var limits: SchemaField<UInt64?> {
-        .optional("limits", .routeLimits, default: nil, parts: .allowed, "Request limits for this route.")
-            .since(.second).example("{ bodyBytes: \"64MB\" }")
+        .optional("limits", .routeLimits, default: nil, parts: .allowed, "Request limits for this route.").example(
+            "{ bodyBytes: \"64MB\" }")
     }
 
     /// The value is nil if requests are not logged, and otherwise lists the hidden query parameters.
@@ -141,7 +140,7 @@ extension InheritableRouteSettings {
         return .optional(
             "accessLog", settings.orBoolean { $0 ? [] : nil }, default: [], parts: .allowed,
             "Write this route's requests to the access log."
-        ).since(.second).example("false")
+        ).example("false")
     }
 
     private static var clientSubjects: SchemaField<[SubjectPattern]> {
@@ -151,7 +150,7 @@ extension InheritableRouteSettings {
             "Client certificates to allow. Each entry lists what one must have: attributes of its subject, alternative "
                 + "names after URI:, DNS: or email:, and last the attributes of its issuer after issuer:. \"*\" allows "
                 + "every verified one. Other clients get 403. Default: no certificate is needed."
-        ).withoutWrittenDefault.since(.fourth).example("[\"CN=backup\", \"OU=ops,O=Example\"]")
+        ).withoutWrittenDefault.example("[\"CN=backup\", \"OU=ops,O=Example\"]")
     }
 
     private static var auth: SchemaField<[AuthMethod]> {
@@ -160,41 +159,41 @@ extension InheritableRouteSettings {
             parts: .allowed,
             "Accepted authentication methods: \"key\" (API key), \"basic\" (name and password) or the name of an "
                 + "auth provider. Clients that pass none of them get 401. Default: no authentication."
-        ).since(.second).example("[\"key\"]")
+        ).example("[\"key\"]")
     }
 
     private static var consumers: SchemaField<[String]> {
         .optional(
             "consumers", .array(of: .allowedConsumer.distinct(), count: 0...100), default: [], parts: .allowed,
             "Consumers and groups that may use this route. Others get 403. Default: all consumers."
-        ).withoutWrittenDefault.since(.second).example("[\"mobile\", \"group:partners\"]")
+        ).withoutWrittenDefault.example("[\"mobile\", \"group:partners\"]")
     }
 
     private static var pathReadings: SchemaField<[PathInterpretationKind]> {
         .optional(
             "pathReadings",
             .array(
-                of: Schema<PathInterpretationKind>.choice.distinct { $0.rawValue }.requiring(.fifth) { $0 == .script },
+                of: Schema<PathInterpretationKind>.choice.distinct { $0.rawValue },
                 count: 0...PathInterpretationKind.allCases.count),
             default: PathInterpretationKind.allCases, parts: .allowed,
             "How backends might interpret a path: %2F and %5C as slashes, or ignoring ;parameters, letter case, "
                 + "a final %0A or the script in /index.php/path. A request gets 400 if, interpreted that way, it would reach access rules that "
                 + "this route lacks. [] disables the check."
-        ).since(.third).example("[\"slashes\", \"parameters\"]")
+        ).example("[\"slashes\", \"parameters\"]")
     }
 
     private static var compression: SchemaField<CompressionPolicy?> {
         .optional(
             "compression", .compression, default: nil, parts: .allowed,
             "Compress responses for clients that accept it. true: text, JSON and similar types of 1 KiB or more."
-        ).since(.second).example("true")
+        ).example("true")
     }
 
     private static var cache: SchemaField<CachePolicy?> {
         .optional(
             "cache", .cache, default: nil, parts: .allowed,
             "Cache responses that allow it. true: bodies of up to 1 MiB, for as long as Cache-Control permits."
-        ).since(.second).example("true")
+        ).example("true")
     }
 
     private static var buffering: SchemaField<BufferingPolicy?> {
@@ -203,7 +202,7 @@ extension InheritableRouteSettings {
             "Buffer bodies, so that slow clients do not occupy backends. true: requests and responses. Buffered "
                 + "requests are limited to 100 MiB, unless the route sets limits.bodyBytes. "
                 + "Default: only responses to slow clients, and forms and JSON of up to 1 MiB."
-        ).since(.third).example("true")
+        ).example("true")
     }
 
     private static var rateLimits: SchemaField<[String]> {
@@ -212,17 +211,17 @@ extension InheritableRouteSettings {
             Schema<[String]>.array(
                 of: .name.reference(to: "rateLimits[].name", "rate limit").distinct(),
                 count: 0...GatewayLimits.rateLimitsPerRoute
-            ).requiring(.fifth) { names in names.count > GatewayLimits.legacyRateLimitsPerRoute },
+            ),
             default: [], parts: .within([.rateLimits]),
             "Names of the rate limits to apply. Requests that exceed any of them get 429."
-        ).since(.second).example("[\"per-client\"]")
+        ).example("[\"per-client\"]")
     }
 
     private static var mirror: SchemaField<RouteMirror?> {
         .optional(
             "mirror", Schema<RouteMirror>.mirror, parts: .allowed,
             "Copy requests to another upstream. Its responses are discarded."
-        ).since(.second).example("{ upstream: \"shadow\", percent: 10 }")
+        ).example("{ upstream: \"shadow\", percent: 10 }")
     }
 }
 
@@ -254,7 +253,7 @@ extension Schema where Value == SubjectPattern {
             throw SchemaValueError(
                 message: "\(quoted(text)) is not a subject",
                 hint: "use \(expected); `openssl x509 -noout -subject -nameopt RFC2253` prints a subject")
-        }.requiring(.fifth) { !$0.alternativeNames.isEmpty || !$0.issuerAttributes.isEmpty }
+        }
     }
 }
 

@@ -56,12 +56,6 @@ extension Schema where Value == Template {
             let parameters = reader.routes.parameters
             do throws(Template.SyntaxError) {
                 let template = try Template(parsing: pieces, parameters: parameters)
-                if !template.captures.isEmpty || template.parts.contains(.variable(.port)) {
-                    reader.requireLevel(.third)
-                }
-                if template.captures.contains(where: { $0.source == .clientCertificate }) {
-                    reader.requireLevel(.fourth)
-                }
                 if let (variable, hint) = ForeignVariableHints.first(in: template, parameters, isFreeText: isFreeText) {
                     reader.warn(
                         at: node.offset, "\(quoted(variable)) is not a placeholder and is sent as it stands", hint)

@@ -3,7 +3,7 @@ import Model
 import Posix
 
 /// Replaces the alternative spellings that any key allows, such as `"80"` for `80`, before schemas and inheritance see
-/// a file. Released versions reject all of them, so this is also where they raise the file's feature level.
+/// a file.
 extension SchemaReadingContext {
     /// The top-level key through which editors find a file's JSON Schema.
     static let editorSchemaKey = "$schema"
@@ -14,9 +14,8 @@ extension SchemaReadingContext {
             let index = members.firstIndex(where: { $0.key == Self.editorSchemaKey })
         {
             let reference = members.remove(at: index).value
-            inside(key: Self.editorSchemaKey) { reader in
-                reader.noteAlternativeSpelling()
-                if reference.string == nil {
+            if reference.string == nil {
+                inside(key: Self.editorSchemaKey) { reader in
                     reader.reject(reference, "found \(reference.kind)", "use the path or URL of a JSON Schema")
                 }
             }
@@ -26,12 +25,9 @@ extension SchemaReadingContext {
         return file
     }
 
-    /// Records that the value at the current key path has a spelling that released versions reject.
-    mutating func noteAlternativeSpelling() { requireLevel(.third) }
-
     /// Returns the standard spelling of a value, or nil if there is nothing to replace. Invalid values are left for
     /// their schemas to report.
-    private mutating func normalized(_ node: JSON5Value, as shape: SchemaShape) -> JSON5Value.Content? {
+    private func normalized(_ node: JSON5Value, as shape: SchemaShape) -> JSON5Value.Content? {
         switch shape {
         case .scalar(_, let kind): return normalized(node.content, as: kind)
         case .shorthand(let shorthand, let full):
@@ -39,7 +35,6 @@ extension SchemaReadingContext {
         case .array(let element, let count):
             if let elements = node.elements { return normalized(elements, as: element).map { .array($0) } }
             guard count.contains(1), element.isPlausibleElement(node) else { return nil }
-            noteAlternativeSpelling()
             return .array(normalized([node], as: element) ?? [node])
         case .dictionary(let element): return normalizedMembers(of: node, allowsNull: false) { _ in element }
         case .object, .tagged:
@@ -48,10 +43,10 @@ extension SchemaReadingContext {
         }
     }
 
-    private mutating func normalized(_ elements: [JSON5Value], as shape: SchemaShape) -> [JSON5Value]? {
+    private func normalized(_ elements: [JSON5Value], as shape: SchemaShape) -> [JSON5Value]? {
         var result: [JSON5Value]?
         for (index, element) in elements.enumerated() {
-            guard let content = inside(index: index, { $0.normalized(element, as: shape) }) else { continue }
+            guard let content = normalized(element, as: shape) else { continue }
             if result == nil { result = elements }
             result?[index].content = content
         }
@@ -59,7 +54,7 @@ extension SchemaReadingContext {
     }
 
     /// - Parameter allowsNull: Whether `null` stands for an omitted key.
-    private mutating func normalizedMembers(
+    private func normalizedMembers(
         of node: JSON5Value, allowsNull: Bool, shape: (String) -> SchemaShape?
     ) -> JSON5Value.Content? {
         guard case .object(var members) = node.content else { return nil }
@@ -68,9 +63,8 @@ extension SchemaReadingContext {
         for (index, member) in members.enumerated() {
             guard let shape = shape(member.key) else { continue }
             if allowsNull, case .null = member.value.content {
-                inside(key: member.key) { $0.noteAlternativeSpelling() }
                 nullKeys.insert(member.key)
-            } else if let content = inside(key: member.key, { $0.normalized(member.value, as: shape) }) {
+            } else if let content = normalized(member.value, as: shape) {
                 members[index].value.content = content
                 isChanged = true
             }
@@ -80,23 +74,15 @@ extension SchemaReadingContext {
         return isChanged || !nullKeys.isEmpty ? .object(members) : nil
     }
 
-    private mutating func normalized(_ content: JSON5Value.Content, as kind: SchemaScalarKind) -> JSON5Value.Content? {
-        var standard: JSON5Value.Content?
+    private func normalized(_ content: JSON5Value.Content, as kind: SchemaScalarKind) -> JSON5Value.Content? {
         switch (kind, content) {
-        case (.boolean, .string(let text)): standard = Bool(text).map { .boolean($0) }
-        case (.integer, .string(let text)), (.number, .string(let text)):
-            standard = JSON5Number(digits: text).map { .number($0) }
-        case (.keywords(let keywords), .number(let number)):
-            if keywords.contains(number.literal) { standard = .string(number.literal) }
-        case (.size, .string(let text)):
-            standard = JSON5Number(digits: text).map { .number($0) }
-            if !text.isDigits(followedBy: ["B", "KB", "MB", "GB", "KiB", "MiB", "GiB"]) { noteAlternativeSpelling() }
-        case (.duration, .string(let text)):
-            if !text.isDigits(followedBy: ["ms", "s", "m", "h"]) { noteAlternativeSpelling() }
-        default: break
+        case (.boolean, .string(let text)): Bool(text).map { .boolean($0) }
+        case (.integer, .string(let text)), (.number, .string(let text)), (.size, .string(let text)):
+            JSON5Number(digits: text).map { .number($0) }
+        case (.keywords(let keywords), .number(let number)) where keywords.contains(number.literal):
+            .string(number.literal)
+        default: nil
         }
-        if standard != nil { noteAlternativeSpelling() }
-        return standard
     }
 }
 
@@ -132,12 +118,5 @@ extension JSON5Number {
     init?(digits text: String) {
         guard text.utf8.first != UInt8(ascii: "+"), let integer = Int(text) else { return nil }
         self.init(literal: text, value: Double(integer), integer: integer)
-    }
-}
-
-extension String {
-    fileprivate func isDigits(followedBy units: [Substring]) -> Bool {
-        let digits = prefix { $0.isASCII && $0.isNumber }
-        return !digits.isEmpty && units.contains(self[digits.endIndex...])
     }
 }

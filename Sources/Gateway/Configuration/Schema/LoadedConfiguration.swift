@@ -17,7 +17,7 @@ package struct LoadedConfiguration<Value: Sendable>: Sendable {
     /// The problems that would reject this configuration if it were newly submitted, and the values that are valid but
     /// probably unintended.
     package var warnings: [ConfigurationProblem]
-    /// The feature level that the configuration requires, or nil if every released gwnode version can read it.
+    /// The feature level that the configuration requires, or nil if the previous release can read it.
     package var levelRequirement: FeatureLevelRequirement?
     package var secretReferences: [SecretReference] = []
     /// The grant violations of a stored part. `value` omits the settings concerned.

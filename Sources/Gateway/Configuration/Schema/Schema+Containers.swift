@@ -73,50 +73,44 @@ extension Schema {
         }
     }
 
-    /// Returns a schema that also accepts a shorthand form, which `convert` turns into a value. A configuration that
-    /// uses the shorthand needs all nodes to support feature level `level`.
+    /// Returns a schema that also accepts a shorthand form, which `convert` turns into a value.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func orShorthand<Shorthand: Sendable>(
-        _ shorthand: Schema<Shorthand>, since level: FeatureLevel = .second,
+        _ shorthand: Schema<Shorthand>,
         _ convert: @escaping @Sendable (Shorthand) -> Value
     ) -> Schema {
         Schema(.shorthand(shorthand.shape, full: shape), write: write) { node, reader in
             if shape.accepts(node.content) { return read(node, &reader) }
-            reader.requireLevel(level)
             return shorthand.read(node, &reader).map(convert)
         }
     }
 
-    /// Returns a schema for a key that took only a boolean below feature level 4, and is true by default.
+    /// Returns a schema for a key that also takes a boolean, and is true by default.
     func orBoolean(meaning convert: @escaping @Sendable (Bool) -> Value) -> Schema {
-        let both = requiring(.fourth) { _ in true }.orShorthand(Schema<Bool>.boolean, since: .released, convert)
+        let both = orShorthand(Schema<Bool>.boolean, convert)
         return Schema(both.shape, write: { _ in "true" }) { node, reader in both.read(node, &reader) }
     }
 
-    /// Returns a schema that also accepts a shorthand form, which `members` expands into an object. A configuration
-    /// that uses the shorthand needs all nodes to support feature level `level`.
+    /// Returns a schema that also accepts a shorthand form, which `members` expands into an object.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func orShorthand(
-        _ shorthand: SchemaShape, since level: FeatureLevel = .second,
+        _ shorthand: SchemaShape,
         meaning members: @escaping @Sendable (JSON5Value) -> [JSON5Member]
     ) -> Schema {
         Schema(.shorthand(shorthand, full: shape), write: write) { node, reader in
             if shape.accepts(node.content) { return read(node, &reader) }
-            reader.requireLevel(level)
             return read(JSON5Value(content: .object(members(node)), offset: node.offset, end: node.end), &reader)
         }
     }
 
-    /// Returns a schema that accepts a single value or an array of distinct values. Older gwnode versions cannot read
-    /// the array form, so it requires `level`.
+    /// Returns a schema that accepts a single value or an array of distinct values.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func oneOrMore<Element: Sendable & CustomStringConvertible>(
-        _ element: Schema<Element>, upTo maximumCount: Int, since level: FeatureLevel = .second
+        _ element: Schema<Element>, upTo maximumCount: Int
     ) -> Schema where Value == [Element] {
         let list = Schema.array(of: element.distinct(), count: 1...maximumCount)
         return Schema(.shorthand(element.shape, full: list.shape), write: { element.write($0[0]) }) { node, reader in
             guard case .array = node.content else { return element.read(node, &reader).map { [$0] } }
-            reader.requireLevel(level)
             return list.read(node, &reader)
         }
     }

@@ -74,7 +74,7 @@ extension Schema where Value == String {
     /// The schema of a route's path, which must be in the normalized form that requests are matched in.
     static var routePath: Schema {
         let expected = "a path such as \"/\" or \"/api\""
-        let path = text(expected) { text throws(SchemaValueError) in
+        return text(expected) { text throws(SchemaValueError) in
             guard text.utf8.first == UInt8(ascii: "/"), text.utf8.count <= 1024 else {
                 throw SchemaValueError(message: "\(quoted(text)) is not a path", hint: "use \(expected)")
             }
@@ -92,13 +92,6 @@ extension Schema where Value == String {
                     hint: "encode anything but letters, digits and -._~!$&'()*+,;=:@ as %XX in uppercase")
             }
             return text
-        }
-        return Schema(path.shape, write: path.write) { node, reader in
-            let path = path.read(node, &reader)
-            // Older gwnode versions reject a route path with a trailing slash, so it requires feature level 2. Only
-            // routes with exact paths preserve the slash.
-            if let path, path != "/", path.hasSuffix("/") { reader.requireLevel(.second) }
-            return path
         }
     }
 

@@ -9,7 +9,6 @@ extension Schema where Value == Int {
         let expected = "\(number.shape.summary), or a size such as \"64MB\""
         return Schema(.scalar(expected, .size(range))) { node, reader in
             guard case .string(let text) = node.content else { return number.read(node, &reader) }
-            reader.requireLevel(.second)
             let size = parseSize(text)
             if let size, range.contains(size) { return size }
             reader.reject(node, "\(quoted(text)) is \(size == nil ? "not a size" : "out of range")", "use \(expected)")
@@ -69,13 +68,8 @@ extension Schema where Value == Nanoseconds {
         }
     }
 
-    /// Returns the schema of a timeout of up to a week, for streams and long polls. Values above `releasedMaximum`
-    /// require `level`.
-    static func longTimeout(
-        from minimum: Nanoseconds = .milliseconds(10), releasedMaximum: Nanoseconds, since level: FeatureLevel = .third
-    ) -> Schema {
-        duration(from: minimum, to: .seconds(7 * 86_400)).requiring(level, above: releasedMaximum)
+    /// Returns the schema of a timeout of up to a week, for streams and long polls.
+    static func longTimeout(from minimum: Nanoseconds = .milliseconds(10)) -> Schema {
+        duration(from: minimum, to: .seconds(7 * 86_400))
     }
-
-    static var connectTimeout: Schema { longTimeout(releasedMaximum: .seconds(60), since: .fourth) }
 }

@@ -55,18 +55,18 @@ package struct Schema<Value: Sendable>: Sendable {
         let (levelRequirement, warnings, secrets) = (reader.levelRequirement, reader.warnings, reader.secretReferences)
         let violations = reader.part?.violations ?? []
         let unsafeSettings: [UnsafeSetting] = reader.unsafeSettings
-        let (errors, newerRuleErrors) = reader.finish()
+        let (errors, errorsUnlessStored) = reader.finish()
         let problems: [ConfigurationProblem] =
             switch origin {
-            case .new: errors + newerRuleErrors + unsafeSettings.problems
-            case .change: errors + newerRuleErrors
+            case .new: errors + errorsUnlessStored + unsafeSettings.problems
+            case .change: errors + errorsUnlessStored
             case .stored: errors
             }
         guard let value, problems.isEmpty else {
             throw ConfigurationProblems(problems: problems.sorted(by: ConfigurationProblem.isBefore))
         }
         return LoadedConfiguration(
-            value: value, warnings: newerRuleErrors + warnings, levelRequirement: levelRequirement,
+            value: value, warnings: errorsUnlessStored + warnings, levelRequirement: levelRequirement,
             secretReferences: secrets, grantViolations: violations, unsafeSettings: unsafeSettings)
     }
 
@@ -86,12 +86,9 @@ package struct Schema<Value: Sendable>: Sendable {
 
     /// Returns a schema that also checks a validation rule about the whole value. A violation is reported at the value
     /// of `key`, if given.
-    ///
-    /// A rule that a later gwnode version introduced (see `level`) rejects only new configurations. A stored one was
-    /// accepted by an earlier version and must still be served.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func rule(
-        since level: FeatureLevel = .released, at key: String? = nil,
+        as severity: RuleSeverity = .invalid, at key: String? = nil,
         _ isSatisfied: @escaping @Sendable (Value) -> Bool,
         message: String, hint: String
     ) -> Schema {
@@ -99,9 +96,9 @@ package struct Schema<Value: Sendable>: Sendable {
             guard let value = self.read(node, &reader) else { return nil }
             if isSatisfied(value) { return value }
             let offset = key.flatMap { node.member($0)?.value.offset } ?? node.offset
-            func report(_ reader: inout SchemaReadingContext) { reader.report(since: level, at: offset, message, hint) }
+            func report(_ reader: inout SchemaReadingContext) { reader.report(as: severity, at: offset, message, hint) }
             if let key { reader.inside(key: key, report) } else { report(&reader) }
-            return level == .released ? nil : value
+            return severity == .invalid ? nil : value
         }
     }
 
@@ -136,16 +133,9 @@ extension Schema where Value == String {
     }
 }
 
-extension Schema where Value: Comparable {
-    /// Returns a schema in which values above `limit` can only be applied once all nodes support feature level
-    /// `level`.
-    func requiring(_ level: FeatureLevel, above limit: Value) -> Schema {
-        requiring(level) { $0 > limit }
-    }
-}
-
 extension Schema {
     /// Returns a schema in which new values can only be applied once all nodes support feature level `level`.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func requiring(_ level: FeatureLevel, if isNew: @escaping @Sendable (Value) -> Bool) -> Schema {
         Schema(shape, write: write) { node, reader in
             let value = self.read(node, &reader)

@@ -40,10 +40,6 @@ struct SchemaField<Value: Sendable>: Sendable {
     /// nodes support that level.
     func since(_ level: FeatureLevel) -> SchemaField { modified { $0.supportedSince = level } }
 
-    /// Marks the key as required below a feature level. A configuration that omits the key can only be applied once all
-    /// nodes support that level.
-    func optional(since level: FeatureLevel) -> SchemaField { modified { $0.optionalSince = level } }
-
     /// Marks the key as required in objects that have none of the keys `substitutes`.
     func required(unless substitutes: String...) -> SchemaField {
         modified {
@@ -79,7 +75,6 @@ struct SchemaField<Value: Sendable>: Sendable {
 struct AnySchemaField: Sendable {
     fileprivate(set) var shape: SchemaFieldShape
     fileprivate var supportedSince: FeatureLevel?
-    fileprivate var optionalSince: FeatureLevel?
     fileprivate var definesNames = false
     private let defaultValue: (any Sendable)?
     private let readValue: @Sendable (JSON5Value, inout SchemaReadingContext) -> (any Sendable)?
@@ -95,7 +90,6 @@ struct AnySchemaField: Sendable {
     func read(among members: [String: JSON5Value], _ reader: inout SchemaReadingContext) -> (any Sendable)? {
         guard let node = members[shape.key] else {
             if definesNames { reader.inside(key: shape.key) { $0.enterArray() } }
-            if let optionalSince { reader.inside(key: shape.key) { $0.requireLevel(optionalSince) } }
             return defaultValue
         }
         return reader.inside(key: shape.key) { reader in

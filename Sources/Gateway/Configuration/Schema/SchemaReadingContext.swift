@@ -19,9 +19,7 @@ struct SchemaReadingContext {
     }
 
     private struct PendingProblem {
-        /// The feature level that introduced the violated validation rule. Rules newer than `released` do not reject a
-        /// configuration that is already stored.
-        var level = FeatureLevel.released
+        var severity: RuleSeverity = .invalid
         let offset: Int
         let path: String
         let message: String
@@ -105,12 +103,12 @@ struct SchemaReadingContext {
     }
 
     mutating func report(
-        since level: FeatureLevel = .released, at offset: Int, _ message: String,
+        as severity: RuleSeverity = .invalid, at offset: Int, _ message: String,
         _ hint: @escaping @autoclosure () -> String
     ) {
-        guard level == UnsafeSetting.level else {
+        guard severity == .unsafeSetting else {
             return collect(
-                PendingProblem(level: level, offset: offset, path: currentPath, message: message, hint: hint))
+                PendingProblem(severity: severity, offset: offset, path: currentPath, message: message, hint: hint))
         }
         unsafeSettings.append(
             UnsafeSetting(source: source, offset: offset, path: currentPath, message: message, hint: hint()))
@@ -216,17 +214,15 @@ struct SchemaReadingContext {
         return "use one of \(known.map(quoted).joined(separator: ", "))"
     }
 
-    /// Returns the configuration's problems in file order. `refusals` are errors in every gwnode version.
-    /// `laterRefusals` violate rules that newer versions added, and are only warnings for a stored configuration.
-    consuming func finish() -> (refusals: [ConfigurationProblem], laterRefusals: [ConfigurationProblem]) {
+    /// Returns the configuration's problems in file order.
+    consuming func finish() -> (errors: [ConfigurationProblem], errorsUnlessStored: [ConfigurationProblem]) {
         resolveReferences()
-        return (problems { $0.level == .released }, problems { $0.level > .released })
+        return (problems(of: .invalid), problems(of: .invalidUnlessStored))
     }
 
-    private func problems(where isIncluded: (PendingProblem) -> Bool) -> [ConfigurationProblem] {
-        let uncollectedCount =
-            isIncluded(PendingProblem(offset: 0, path: "", message: "", hint: { "" })) ? uncollectedCount : 0
-        let sorted = pendingProblems.filter(isIncluded).enumerated().sorted {
+    private func problems(of severity: RuleSeverity) -> [ConfigurationProblem] {
+        let uncollectedCount: Int = severity == .invalid ? uncollectedCount : 0
+        let sorted = pendingProblems.filter { $0.severity == severity }.enumerated().sorted {
             ($0.element.offset, $0.offset) < ($1.element.offset, $1.offset)
         }
         var problems = sorted.prefix(SchemaReadingContext.maximumProblems).map { _, pending in

@@ -38,7 +38,6 @@ extension SchemaReadingContext {
         guard let text = node.string else { return nil }
         let references = references(in: node)
         if references.isEmpty { return [.text(text)] }
-        requireLevel(.third)
         let source = literal(of: node)
         let quote = source[source.startIndex]
         func decoded(_ bytes: ArraySlice<UInt8>) -> SecretText.Part {
@@ -65,7 +64,7 @@ extension SchemaReadingContext {
         case .string:
             guard !accepted.contains(node.offset), !references(in: node).isEmpty else { return }
             report(
-                since: .third, at: node.offset, "this setting cannot use a secret",
+                as: .invalidUnlessStored, at: node.offset, "this setting cannot use a secret",
                 "use secrets in requestHeaders, in match and in confidential settings, or write $${ for a literal ${")
         case .array(let elements):
             for (index, element) in elements.enumerated() {

@@ -20,9 +20,6 @@ package struct UnsafeSetting: Sendable {
         }
     }
 
-    /// Schemas report unsafe settings as violations of a rule since this level, and nodes below it accept them.
-    package static let level: FeatureLevel = .sixth
-
     let source: ConfigurationSourceText
     let offset: Int
     let path: String

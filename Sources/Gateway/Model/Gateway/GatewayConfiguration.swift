@@ -72,8 +72,6 @@ package struct GatewayConfiguration: Equatable, Sendable {
     package enum Limit {
         package static let virtualAddresses = maxVirtualAddresses
         package static let listeners = 256
-        /// The same limit below feature level 4.
-        package static let legacyListeners = 16
         /// The maximum number of ports of all listeners, counted once for each of their addresses.
         package static let listenerPorts = 2_048
         package static let routes = 10_000

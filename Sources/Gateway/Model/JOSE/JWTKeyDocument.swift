@@ -6,9 +6,7 @@ import HTTP
 ///
 /// A certificate only supplies its key. Trust comes from where the document was read.
 package struct JWTKeyDocument: Sendable {
-    /// Whether a key is in a form that nodes below feature level 3 skip.
-    package private(set) var needsThirdLevel = false
-    /// Whether a key was skipped because of its `key_ops`, which nodes below feature level 3 ignore.
+    /// Whether a key was skipped because of its `key_ops`.
     package private(set) var hasKeyForOtherOperations = false
     private var usable: [JWTVerificationKey] = []
     private var firstError: JWTVerificationKeyError?
@@ -39,7 +37,6 @@ package struct JWTKeyDocument: Sendable {
         } else if case let members = value.members, !members.isEmpty,
             members.allSatisfy({ $0.value.string?.hasPrefix("-----BEGIN ") == true })
         {
-            needsThirdLevel = true
             for member in members { addKeys(inPEM: Array((member.value.string ?? "").utf8), id: member.name) }
         } else {
             throw JWTVerificationKeyError("not a JWK set: it has no `keys` array")
@@ -65,7 +62,6 @@ package struct JWTKeyDocument: Sendable {
     private mutating func addKeys(inPEM text: [UInt8], id: String?) {
         let plain = Self.publicKeys(inPEM: text) { PEM_read_bio_PUBKEY($0, nil, nil, nil) }
         let certified = Self.publicKeys(inPEM: text) { Self.takeKey(of: PEM_read_bio_X509($0, nil, nil, nil)) }
-        if !certified.isEmpty { needsThirdLevel = true }
         for key in plain + certified {
             add { _ throws(JWTVerificationKeyError) in try JWTVerificationKey(publicKey: key, id: id, algorithm: nil) }
         }
@@ -112,7 +108,6 @@ package struct JWTKeyDocument: Sendable {
         }
         let publicKey: [UInt8]?
         if key["n"] == nil, key["x"] == nil, case .array(let chain)? = key["x5c"] {
-            needsThirdLevel = true
             publicKey = chain.first?.string.flatMap(Self.decode).flatMap(Self.publicKey(ofCertificate:))
         } else {
             guard let parameters = try parameters(of: key) else { return nil }
@@ -156,7 +151,6 @@ package struct JWTKeyDocument: Sendable {
         guard let text = key[name]?.string, let bytes = Self.decode(text), !bytes.isEmpty else {
             throw JWTVerificationKeyError("a key has no valid `\(name)`")
         }
-        if Base64.url.decode(text.utf8) == nil { needsThirdLevel = true }
         return bytes
     }
 

@@ -35,7 +35,7 @@ import Testing
         #expect(error?.problems.map(\.hint) == [#"write "id/group:ops" or "local-group:ops""#])
     }
 
-    @Test(arguments: ["id/group:ops", "local-group:ops"]) func qualifiedGroupsNeedTheFifthLevel(entry: String) throws {
-        #expect(try load("auth: ['id', 'key'], consumers: ['\(entry)']").levelRequirement?.level == .fifth)
+    @Test(arguments: ["id/group:ops", "local-group:ops"]) func acceptsQualifiedGroups(entry: String) throws {
+        #expect(throws: Never.self) { try load("auth: ['id', 'key'], consumers: ['\(entry)']") }
     }
 }

@@ -43,13 +43,13 @@ import Testing
 
     @Test(
         arguments: [
-            ("type: 'jwt', keys: '/k', audiences: ['a']", .second, nil),
-            ("type: 'jwt', keys: 'https://', audiences: ['a']", .second, "not a valid URL"),
-            ("type: 'jwt', issuer: 'https://id.test/', audiences: ['a']", .third, nil),
+            ("type: 'jwt', keys: '/k', audiences: ['a']", nil, nil),
+            ("type: 'jwt', keys: 'https://', audiences: ['a']", nil, "not a valid URL"),
+            ("type: 'jwt', issuer: 'https://id.test/', audiences: ['a']", nil, nil),
             ("type: 'jwt', issuer: 'https://id.test/', allowAnyAudience: true", .sixth, nil),
-            ("type: 'oidc', issuer: 'https://id.test', clientId: 'c', clientSecret: '${secret:s}'", .third, nil),
-        ] as [(String, FeatureLevel, String?)])
-    func statesLevelAndWarnings(provider: String, level: FeatureLevel, warning: String?) throws {
+            ("type: 'oidc', issuer: 'https://id.test', clientId: 'c', clientSecret: '${secret:s}'", nil, nil),
+        ] as [(String, FeatureLevel?, String?)])
+    func statesLevelAndWarnings(provider: String, level: FeatureLevel?, warning: String?) throws {
         let loaded = try RouteFile.load(
             "{ path: '/', upstream: 'a' }", "authProviders: [{ name: 'a', \(provider) }], \(RouteFile.upstreams)")
         #expect(loaded.levelRequirement?.level == level)

@@ -32,14 +32,13 @@ import Testing
         ("key: { ignoreQuery: ['utm_*'] }", CachePolicy(key: CachePolicy.Key(ignoreQuery: ["utm_*"]))),
         ("ignoreCookies: true", CachePolicy(ignoreCookies: .all)),
     ])
-    func newerSettingsNeedTheThirdLevel(setting: String, policy: CachePolicy) throws {
+    func readsEachSetting(setting: String, policy: CachePolicy) throws {
         let text = """
             { listeners: [{ name: 'web', port: 80 }], routes: [{ path: '/', upstream: 'a', cache: { \(setting) } }],
               upstreams: [{ name: 'a', backends: ['10.0.0.1:80'] }] }
             """
         let loaded = try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
         #expect(loaded.value.routes[0].behavior.cache == policy)
-        #expect(loaded.levelRequirement?.level == (policy.ignoreCookies == .all ? .second : .third))
     }
 
     @Test(arguments: [

@@ -48,7 +48,7 @@ import Testing
     ])
     func warnsAboutVariablesOfOtherGateways(keys: String, hint: String) throws {
         let loaded = try load("path: '/', \(keys)")
-        #expect(loaded.warnings.map { $0.hint.contains(hint) } == [true] && loaded.levelRequirement?.level == .second)
+        #expect(loaded.warnings.map { $0.hint.contains(hint) } == [true])
     }
 
     @Test(arguments: [
@@ -72,8 +72,8 @@ import Testing
         "path: '/{id}'", "path: '/', redirect: { to: '/{port}' }", "path: '/', redirect: { to: '/{arg}[a]' }",
         "path: '/', cors: { origins: ['null'] }", "path: '/', cors: { origins: ['http://localhost:*'] }",
     ])
-    func newFormsNeedTheThirdFeatureLevel(keys: String) throws {
-        #expect(try load(keys).levelRequirement?.level == .third)
+    func acceptsParametersPlaceholdersAndOriginPatterns(keys: String) throws {
+        #expect(throws: Never.self) { try load(keys) }
     }
 
     @Test func inheritedTextIsStoredOnce() throws {

@@ -54,16 +54,15 @@ import Testing
         #expect(problems("\(first), { path: '/a/{id:[0-9]+}', upstream: 'a' }") == [])
     }
 
-    /// Released versions refuse these files.
     @Test(arguments: [
         ("match: { headers: { A: '1' } }", "match: { headers: { B: '1' } }"),
         ("match: { methods: ['GET'] }", "match: { methods: ['HEAD'] }"),
         ("match: { path: { regex: '/a/[0-9]+/b' } }", "match: { path: { regex: '/a/[0-9]+/c' } }"),
         ("listeners: ['http']", "listeners: ['http', 'internal']"),
     ])
-    func tiesNeedTheThirdFeatureLevel(one: String, other: String) throws {
+    func acceptsTies(one: String, other: String) throws {
         let loaded = try RouteFile.load("\(route(one)), \(route(other))", RouteFile.upstreams)
-        #expect(loaded.levelRequirement?.level == .third)
+        #expect(loaded.value.routes.count == 2)
     }
 
     @Test func oneHostAndPathHasABoundedNumberOfRoutes() {

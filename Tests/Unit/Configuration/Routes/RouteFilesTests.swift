@@ -23,16 +23,6 @@ import Testing
                     servesPrecompressed: false))
     }
 
-    @Test func needsTheThirdFeatureLevel() throws {
-        let text = "{ listeners: [{ name: 'a', port: 80 }], routes: [{ path: '/', files: '/srv' }] }"
-        #expect(try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new).levelRequirement?.level == .third)
-    }
-
-    @Test func sendingPHPSourcesNeedsTheSixthFeatureLevel() throws {
-        let route: String = "{ path: '/', files: { root: '/srv', sendPHPSources: true } }"
-        #expect(try RouteFile.load(route).levelRequirement?.level == .sixth)
-    }
-
     @Test func inheritsOnlyWhatApplies() throws {
         let defaults = "routeDefaults: { cache: true, retries: 1, compression: true }"
         let route = try RouteFile.read("{ path: '/', files: '/srv' }", defaults).routes[0]

@@ -131,7 +131,6 @@ import Testing
              { host: ["api.gwnode.net", "app.internal", "intranet", "a.test"], path: "/", upstream: "10.0.0.1:80" }]
             """
         let loaded = try read("{ acme: { email: \"ops@example.org\" } }", routes: routes)
-        #expect(loaded.levelRequirement == FeatureLevelRequirement(level: .second, feature: "listeners[1].tls.acme"))
         let names = loaded.value.managedNames()
         #expect(names.map(\.name) == ["api.gwnode.net", "shop.gwnode.net"])
         #expect(names.allSatisfy { $0.directory == ACMESettings.defaultDirectory })
@@ -151,16 +150,15 @@ import Testing
         #expect(names.map(\.identifiers) == [["*.gwnode.net", "gwnode.net"], ["*.gwnode.org"], ["a.b.gwnode.net"]])
     }
 
-    @Test func moreThan500NamesNeedTheThirdLevel() throws {
+    @Test func warnsOfManyNamesOnlyInOneDomain() throws {
         let hosts = (0...500).map { "'gwnode\($0).net'" }
         let listed = try read("{ acme: { names: [\(hosts.joined(separator: ","))] } }")
-        #expect(listed.levelRequirement?.level == .third && listed.value.certificateDiagnostics().warnings.isEmpty)
+        #expect(listed.value.certificateDiagnostics().warnings.isEmpty)
         let crowded = try read("{ acme: { names: \((0...50).map { "h\($0).gwnode.net" }) } }").value
         #expect(crowded.certificateDiagnostics().warnings.first?.contains("51 names are in gwnode.net") == true)
         let routes = hosts.map { "{ host: \($0), path: '/', respond: {} }" }.joined(separator: ",")
         let implied = try read("{ acme: {} }", routes: "[\(routes)]")
-        #expect(implied.levelRequirement?.level == .second)
-        #expect(implied.value.certificateDiagnostics().warnings.first?.contains("only the first 500") == true)
+        #expect(implied.value.certificateDiagnostics().warnings.isEmpty)
     }
 
     @Test func listenersBehindALoadBalancerAnswerChallengesToo() throws {
@@ -179,7 +177,7 @@ import Testing
         let loaded = try read("")
         let (http, https) = (loaded.value.listeners[0], loaded.value.listeners[1])
         #expect(http.port == 80 && http.redirectTo == "https" && https.port == 443)
-        #expect(https.tls?.acme == ACMESettings(email: "ops@example.org") && loaded.levelRequirement?.level == .second)
+        #expect(https.tls?.acme == ACMESettings(email: "ops@example.org"))
         #expect(loaded.value.certificateDiagnostics().warnings.first?.contains("there will be no certificate") == true)
         #expect(throws: ConfigurationProblems.self) { try read("listeners: [{ name: \"web\", port: 443 }],") }
     }
@@ -192,7 +190,6 @@ import Testing
         #expect(loaded.value.listeners.map(\.port) == [80, 81, 443])
         #expect(loaded.value.listeners.map(\.redirectCertifiedTo) == ["https", nil, nil])
         #expect(loaded.value.listeners.map(\.servesIPv6) == [false, true, false])
-        #expect(loaded.levelRequirement?.level == .fifth)
     }
 
     @Test(arguments: [

@@ -20,20 +20,14 @@ import Testing
     @Test(arguments: [
         "algorithm: 'failover'", "closeConnectionsAfter: '0s'", "health: { port: 1 }", "health: { tls: false }",
         "health: { send: 'a' }", "health: { expect: { hex: '00' } }", "health: { type: 'grpc', port: 1, tls: {} }",
-    ])
-    func newSettingsNeedLevelThree(settings: String) throws {
-        #expect(try load(settings).levelRequirement?.level == .third)
-    }
-
-    @Test(arguments: [
         "health: { type: 'mysql', user: 'a' }", "health: { type: 'postgresql' }",
         "health: { type: 'program', name: 'a' }",
         "health: { timeout: '2s' }", "health: { type: 'http', method: 'HEAD' }", "timeouts: { connect: '2m' }",
         "health: { type: 'http', statuses: ['200', '401'] }", "health: { type: 'http', statuses: 200 }",
         "health: { type: 'http', expect: 'ok' }", "health: { type: 'http', headers: { A: 'b' } }",
     ])
-    func newestSettingsNeedLevelFour(settings: String) throws {
-        #expect(try load(settings).levelRequirement?.level == .fourth)
+    func acceptsEachSetting(settings: String) throws {
+        #expect(throws: Never.self) { try load(settings) }
     }
 
     @Test func headerWaitsForItsSecretAndNeverRevealsIt() throws {

@@ -31,6 +31,5 @@ struct LastResortTests {
             .reportHealth(HealthReportChange(node: NodeID(1), changes: [.init(backend, verdict)], at: .now())))
         let afterColdStart = BackendAvailability(loaded.value, state.backends, local: [:], hasQuorum: false)
         #expect(afterColdStart.usable.contains(backend) == isUsed)
-        #expect((loaded.levelRequirement?.level == .fifth) == check.contains("lastResort"))
     }
 }

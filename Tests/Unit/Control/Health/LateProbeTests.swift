@@ -44,11 +44,6 @@ struct LateProbeTests {
         #expect(avoided.isEmpty && down == 1900)
     }
 
-    @Test func onlyAnExplicitTimeoutRaisesTheFeatureLevel() throws {
-        #expect(try load(health: "{ type: 'http' }").levelRequirement == nil)
-        #expect(try load(health: "{ type: 'http', timeout: '2s' }").levelRequirement?.level == .fourth)
-    }
-
     @Test func theDefaultCheckOutlastsALostSYN() throws {
         let (avoided, down) = try reactions(health: "{}")
         #expect(avoided == [500, 2500] && down == 4000)

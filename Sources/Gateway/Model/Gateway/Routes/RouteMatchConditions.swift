@@ -115,8 +115,7 @@ extension Route {
         return digits.reduce(count) { $0 << 8 | $1 }
     }
 
-    /// Returns true if the conditions of the two routes prove that no request can match both. Below feature level 3,
-    /// nodes refuse routes of equal rank for which this is false.
+    /// Returns true if the conditions of the two routes prove that no request can match both.
     package func excludes(_ other: Route) -> Bool {
         if !listeners.isEmpty, !other.listeners.isEmpty, Set(listeners).isDisjoint(with: other.listeners) {
             return true

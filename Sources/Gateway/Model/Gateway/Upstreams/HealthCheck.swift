@@ -165,9 +165,6 @@ package struct HealthCheck: Hashable, Sendable {
     /// The defaults for probes that the application itself answers, and that wait behind its requests and pauses.
     package static let application = defaults(fall: 3)
 
-    /// The timeout that released versions apply if a file names none.
-    package static let releasedTimeout: Nanoseconds = .milliseconds(500)
-
     /// The timeout allows for a lost SYN, which the kernel retransmits after 1 s.
     private static func defaults(fall: Int) -> HealthCheck {
         var check = HealthCheck(timeout: .seconds(2), fall: fall)

@@ -13,7 +13,7 @@ import Testing
         let map = #"{"a":"\#(lines.joined(separator: "\\n"))\n"}"#
         let documents = try [pem, chain, map].map { try JWTKeyDocument(Array($0.utf8)) }
         #expect(documents.map { $0.keys.hasKey(named: "a") } == [false, true, true])
-        #expect(documents.allSatisfy { $0.needsThirdLevel && $0.keys.all.count == 1 })
+        #expect(documents.allSatisfy { $0.keys.all.count == 1 })
         #expect(documents[1].keys.contains(documents[2].keys))
     }
 

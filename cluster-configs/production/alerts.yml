@@ -210,7 +210,7 @@ groups:
           summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}{{ $labels.instance }} cannot load certificates or keys"
           description: "Run `gwnode status` to see which files."
       # Certificates are usually renewed with a third of their lifetime left, so at a sixth the renewal is overdue. The limit
-      # is at most 14 days, which also applies to older nodes that do not report when a certificate starts.
+      # is at most 14 days.
       - alert: GatewayCertificateEndsSoon
         expr: >-
           0 < gwnode_certificate_expiration_timestamp_seconds - time() < 14 * 86400

@@ -4,6 +4,8 @@ package struct LogSummary: Equatable, Sendable {
     package var range: LogRange
     package var checksum: UInt32
 
+    static let empty: LogSummary = LogSummary(LogRange(after: .zero, through: .zero), checksum: Checksum.of([]))
+
     package init(_ range: LogRange, checksum: UInt32) { (self.range, self.checksum) = (range, checksum) }
 }
 

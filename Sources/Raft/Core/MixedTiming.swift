@@ -33,8 +33,8 @@ extension LeaseTiming: BinaryCodable {
 /// of its lease and the leader's, and a new leader waits for the longest that it knows of. A lease and a later election
 /// share a voter, whose timing both leaders know, so the lease is no longer than the wait.
 extension Raft {
-    /// Call this before any message of the peer's process, with nil if it is too old to announce its timing.
-    package mutating func setTiming(_ peerTiming: LeaseTiming?, of peer: NodeID, at now: Instant) {
+    /// Call this before any message of the peer's process.
+    package mutating func setTiming(_ peerTiming: LeaseTiming, of peer: NodeID, at now: Instant) {
         advanceClock(to: now)
         guard peerTimings[peer] != peerTiming else { return }
         peerTimings[peer] = peerTiming

@@ -77,11 +77,15 @@ struct ConsensusProblemMonitor {
     private static func refusalProblem(_ peer: PeerTransport.PeerState) -> ConsensusProblem? {
         // The application reports a rollback, because the way out depends on how the cluster was set up.
         if peer.isRolledBack || peer.reportsRollback { return nil }
+        let subject: String = "\(ConsensusProblem.subjectPrefix)node \(peer.id)"
+        let effect: String = "it cannot vote and receives no changes"
+        if peer.isOutdated {
+            let summary: String = InboundRefusal.outdated.reason(for: peer.id)
+            return ConsensusProblem(
+                subject: subject, summary: summary, effect: "the node at \(peer.address) is refused, so \(effect)")
+        }
         return peer.refusal.map {
-            ConsensusProblem(
-                subject: "\(ConsensusProblem.subjectPrefix)node \(peer.id)",
-                summary: "node \(peer.id) is refused: \($0)",
-                effect: "it cannot vote and receives no changes")
+            ConsensusProblem(subject: subject, summary: "node \(peer.id) is refused: \($0)", effect: effect)
         }
     }
 

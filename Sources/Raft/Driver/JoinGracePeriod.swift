@@ -3,7 +3,7 @@ import Posix
 /// Nodes that join together refuse each other until the log has told each of the other. That is a problem only if it
 /// lasts.
 package struct JoinGracePeriod {
-    /// The words by which both ends recognize such a refusal. Released versions send them too.
+    /// The words by which both ends recognize such a refusal. Version 0.4.0 uses them too.
     static let phrase: String = "has not learned that"
     private static let duration: Nanoseconds = .seconds(10)
 

@@ -28,6 +28,8 @@ package struct RaftStatus: Sendable {
         package var isRolledBack: Bool
         /// Whether the peer refuses this node because this node's data directory was rolled back.
         package var reportsRollback: Bool
+        /// Whether this node refuses the peer because of its version.
+        package var isOutdated: Bool
 
         /// A refusal outlasts the peer's process. While that runs, it sends something at least every two seconds.
         package func isHeard(at now: Instant) -> Bool { lastReceived.map { now - $0 < .seconds(3) } ?? false }
@@ -41,7 +43,7 @@ package struct RaftStatus: Sendable {
                 id: peer.id, address: peer.address, resolved: peer.resolved, isConnected: peer.isConnected,
                 lastReceived: peer.lastReceived, matched: raft.peers.first { $0.id == peer.id }?.matched,
                 framesDropped: peer.framesDropped, refusal: peer.refusal, usesPlaintext: peer.usesPlaintext,
-                isRolledBack: peer.isRolledBack, reportsRollback: peer.reportsRollback)
+                isRolledBack: peer.isRolledBack, reportsRollback: peer.reportsRollback, isOutdated: peer.isOutdated)
         }
     }
 }

@@ -1,14 +1,13 @@
 import Posix
 
 /// The first message on every connection that a node dials. It carries the node's start history and last log index, so
-/// that the peer can detect a rolled-back data directory. It is sent as a peer message, which older versions ignore.
+/// that the peer can detect a rolled-back data directory. It is sent as a peer message.
 package struct NodeStartHistoryMessage: Equatable, Sendable {
     package var history: NodeStartHistory
     /// The index of the last entry in the sender's log.
     package var last: LogIndex
-    /// Nil if the sender is an older version.
-    package var timing: LeaseTiming?
-    /// Nil on the bulk lane, or if the sender is an older version. It is sent only after a timing.
+    package var timing: LeaseTiming
+    /// Nil on the bulk lane, and from versions before 0.4.0, which are refused for that.
     package var summary: LogSummary?
     /// It is sent only after a summary.
     package var logEnd: LogSummary?
@@ -17,7 +16,7 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
     private static let kind: UInt8 = 0xC5
     private static let version: UInt8 = 1
 
-    package init(history: NodeStartHistory, last: LogIndex, timing: LeaseTiming? = nil) {
+    package init(history: NodeStartHistory, last: LogIndex, timing: LeaseTiming) {
         self.history = history
         self.timing = timing
         self.last = last
@@ -31,7 +30,6 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
         writer.write(history.count)
         writer.write(UInt32(history.marks.count))
         for mark in history.marks { writer.write(mark) }
-        guard let timing else { return writer.bytes }
         writer.write(timing)
         for case let summary? in [summary, logEnd] {
             writer.write(summary.range)
@@ -40,7 +38,7 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes the message. Returns nil if `bytes` is another kind of peer message.
+    /// Decodes the message. Returns nil if `bytes` is another kind of peer message, or lacks the timing.
     package init?(_ bytes: [UInt8]) throws(BinaryDecodingError) {
         guard bytes.first == Self.kind, bytes.dropFirst().first == Self.version else { return nil }
         var reader = BinaryReader(bytes, in: 2..<bytes.count)
@@ -52,7 +50,8 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
         }
         var marks: [UInt64] = []
         for _ in 0..<markCount { marks.append(try reader.read(UInt64.self)) }
-        if reader.remaining > 0 { timing = try LeaseTiming(from: &reader) }
+        guard reader.remaining > 0 else { return nil }
+        timing = try LeaseTiming(from: &reader)
         summary = try Self.readSummary(from: &reader)
         logEnd = try Self.readSummary(from: &reader)
         // Ignore trailing bytes, because a later version may add fields.

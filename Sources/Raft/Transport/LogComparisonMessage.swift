@@ -1,6 +1,6 @@
 import Posix
 
-/// The messages of a `LogComparison`. They are sent as peer messages, which older versions ignore.
+/// The messages of a `LogComparison`. They are sent as peer messages.
 package enum LogComparisonMessage: Equatable, Sendable {
     /// A follower has committed these entries.
     case query(Term, LogRange)

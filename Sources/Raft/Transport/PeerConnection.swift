@@ -28,6 +28,10 @@ final class PeerConnection {
         case connecting
         case tlsHandshake
         case handshake
+        /// An inbound connection has been welcomed, and its next frame must be the peer's start history.
+        case awaitingStartHistory
+        /// An inbound bulk connection has sent this start history, which does not show the peer's version.
+        case awaitingControlLane(NodeStartHistoryMessage)
         case open
     }
 
@@ -78,6 +82,9 @@ final class PeerConnection {
     var descriptor: Int32 { socket.raw }
 
     var lane: RaftMessage.Lane { purpose.lane }
+
+    /// Whether further frames must stay unread.
+    var isPaused: Bool { if case .awaitingControlLane = phase { true } else { false } }
 
     var isDialed: Bool {
         switch purpose {

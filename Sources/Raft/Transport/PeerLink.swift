@@ -17,7 +17,9 @@ final class PeerLink {
     /// The reason why an outbound connection to the peer was refused, or nil once one is accepted.
     var outboundRefusal: String?
     /// The reason why this node refuses the peer's inbound connections, or nil once it accepts one.
-    var inboundRefusal: String?
+    var inboundRefusal: InboundRefusal?
+    /// The inbound control connection that was admitted last, and the start of the process that dialed it.
+    var inboundControl: (token: UInt64, start: NodeStartHistory.Start?)?
     /// The time at which the outbound control connection to the peer, which carries heartbeats and votes, was last
     /// opened.
     var openedAt = Instant.zero

@@ -7,6 +7,7 @@ import TLS
 extension PeerTransport {
     func dial(_ peer: NodeID, _ lane: RaftMessage.Lane, at now: Instant) {
         guard let link = links[peer] else { return }
+        if link.inboundRefusal == .outdated { return link[lane].recordRefusal(at: now) }
         if link.selector.startLookup(at: now), !resolve(link.address) { link.selector.recordAnswer([], at: now) }
         guard let address = link.selector.addressToDial(at: now) else { return link[lane].recordLoss(at: now) }
         let session: InMemoryTLSConnection?
@@ -116,8 +117,11 @@ extension PeerTransport {
         links[peer]!.needsInfo = true
         needsInfo = true
         var history = NodeStartHistoryMessage(history: local.starts, last: lastLogIndex, timing: local.timing)
-        if lane == .control { (history.summary, history.logEnd) = summarizeLog() }
-        connection.stopHolding(after: local.starts.marks.isEmpty ? nil : .peerMessage(history.encoded()))
+        if lane == .control {
+            let log: (committed: LogSummary, end: LogSummary) = summarizeLog()
+            (history.summary, history.logEnd) = (log.committed, log.end)
+        }
+        connection.stopHolding(after: .peerMessage(history.encoded()))
         flush(connection, at: now)
         if connection.isRemoved { return }
         guard lane == .control else { return }
@@ -150,11 +154,7 @@ extension PeerTransport {
             + "entries; remove it from the cluster and add it again with a new id and an empty data directory"
     }
 
-    static func rollbackReason(_ peer: NodeID) -> String {
-        "\(rollbackVerdict(peer)), so it lost votes and entries; `gwnode status` on an intact node says how to replace it"
-    }
-
-    /// A refusal has no code, so a node recognizes its rollback by these words. Released versions send them too.
+    /// A refusal has no code, so a node recognizes its rollback by these words. Version 0.4.0 uses them too.
     static func rollbackVerdict(_ node: NodeID) -> String {
         "the data directory of node \(node) was rolled back to an older copy"
     }

@@ -16,7 +16,7 @@ extension PeerTransport {
         if !connection.output.isEmpty, !connection.awaitsWritable { connectionsToFlush.append(connection) }
         let looksLikeTLS = connection.phase == .handshake && connection.parser.looksLikeTLS
         do throws(BinaryDecodingError) {
-            while !connection.isRemoved, let body = try connection.parser.next() {
+            while !connection.isRemoved, !connection.isPaused, let body = try connection.parser.next() {
                 handleFrame(try PeerFrameBody.decode(body), from: connection, at: now)
             }
         } catch {
@@ -144,6 +144,8 @@ extension PeerTransport {
             removeConnection(connection.token)
             links[peer]![lane].recordRefusal(at: now)
             events.append(.removed(by: peer))
+        case (_, .accepted(let peer, _), .awaitingStartHistory):
+            handleFirstFrame(body, from: peer, on: connection, at: now)
         case (.message(let message), .accepted(let peer, _), .open):
             recordActivity(peer, at: now)
             events.append(.message(message, from: peer))
@@ -152,7 +154,6 @@ extension PeerTransport {
             links[peer]?.packetLoss.lastReport = now
             events.append(.info(blob, from: peer))
         case (.peerMessage(let payload), .accepted(let peer, _), .open):
-            if handleStartHistory(payload, from: peer, on: connection, at: now) { return }
             recordActivity(peer, at: now)
             do throws(BinaryDecodingError) {
                 if let message = try LogComparisonMessage(payload) {
@@ -179,7 +180,7 @@ extension PeerTransport {
             return refuse(connection, problem, at: now)
         }
         if let problem = refusalReason(for: hello, from: remote) {
-            if links[hello.from] != nil { links[hello.from]!.inboundRefusal = "this node refuses it: \(problem)" }
+            links[hello.from]?.inboundRefusal = .hello(problem: problem)
             return refuse(connection, problem, at: now)
         }
         adoptIncarnation(remote.incarnationState)
@@ -188,7 +189,7 @@ extension PeerTransport {
         if hello.lane == .control { Socket.prioritize(connection.descriptor) }
         // A connection from another address stays until the start history shows that this one is not from a clone.
         closeConnections(replacedBy: connection) { $0.address.ip == connection.address.ip }
-        connection.phase = .open
+        connection.phase = .awaitingStartHistory
         connection.deadline = nil
         connection.parser.maxBodyBytes = PeerFrame.maxBodyBytes
         let welcome = PeerHandshakeWelcome(from: local.id, incarnation: local.incarnation)
@@ -196,65 +197,8 @@ extension PeerTransport {
         flush(connection, at: now)
     }
 
-    private func closeConnections(replacedBy connection: PeerConnection, where isReplaced: (PeerConnection) -> Bool) {
-        for older in connections.values where older.purpose == connection.purpose && older !== connection {
-            if isReplaced(older) { removeConnection(older.token) }
-        }
-    }
-
-    private func isClone(
-        _ connection: PeerConnection, of peer: NodeID, _ message: NodeStartHistoryMessage, at now: Instant
-    ) -> Bool {
-        guard let link = links[peer] else { return false }
-        let isConnectedElsewhere = connections.values.contains {
-            !$0.isDialed && $0.hasPeer(peer) && $0.address.ip != connection.address.ip
-        }
-        return link.clones.isClone(
-            from: connection.address.ip, isNewProcess: peerStarts.nodes[peer]?.start != message.history.newest,
-            memberAddress: link.fixedIP, lastActivity: isConnectedElsewhere ? link.packetLoss.lastActivity : nil,
-            at: now)
-    }
-
     private func recordActivity(_ peer: NodeID, at now: Instant) {
         links[peer]?.recordActivity(at: now)
-    }
-
-    /// Handles `payload` if it is a `NodeStartHistoryMessage`, and returns false if it is meant for the application. A
-    /// peer sends that message before all others, so one whose data directory was rolled back is refused before
-    /// anything is accepted from it.
-    private func handleStartHistory(
-        _ payload: [UInt8], from peer: NodeID, on connection: PeerConnection, at now: Instant
-    ) -> Bool {
-        do throws(BinaryDecodingError) {
-            guard let message = try NodeStartHistoryMessage(payload) else { return false }
-            if isClone(connection, of: peer, message, at: now) {
-                let reason =
-                    "node \(peer) is known at another address; a copy of a machine must join as a new node, with an "
-                    + "empty data directory"
-                refuse(connection, reason, at: now)
-                return true
-            }
-            if peerStarts.nodes[peer]?.start != message.history.newest {
-                links[peer]?.packetLoss.recordRestart(at: now)
-            }
-            switch peerStarts.register(peer, incarnation: registry.incarnations[peer] ?? 0, message) {
-            case .known: recordActivity(peer, at: now)
-            case .updated:
-                recordActivity(peer, at: now)
-                events.append(.peerStartsChanged(peerStarts))
-            case .rolledBack:
-                let reason = Self.rollbackReason(peer)
-                links[peer]?.inboundRefusal = "this node refuses it: \(reason)"
-                refuse(connection, reason, at: now)
-                if let logEnd = message.logEnd { events.append(.rolledBack(peer, logEnd: logEnd)) }
-                return true
-            }
-            closeConnections(replacedBy: connection) { _ in true }
-            links[peer]?.selector.recordInboundConnection(from: connection.address.ip)
-            if local.timing != nil { events.append(.timing(message.timing, of: peer)) }
-            if let summary = message.summary { events.append(.logSummary(summary, of: peer)) }
-        } catch { refuse(connection, "protocol error: \(error)", at: now) }
-        return true
     }
 
     private func refuseRemovedNode(_ connection: PeerConnection, _ node: NodeID, at now: Instant) {

@@ -15,11 +15,11 @@ package final class PeerTransport {
         package var id: NodeID
         package var incarnation: UInt64
         package var starts: NodeStartHistory
-        package var timing: LeaseTiming?
+        package var timing: LeaseTiming
 
         package init(
             cluster: ClusterNameAndIncarnation, id: NodeID, incarnation: UInt64,
-            starts: NodeStartHistory = NodeStartHistory(), timing: LeaseTiming? = nil
+            starts: NodeStartHistory = NodeStartHistory(), timing: LeaseTiming
         ) {
             self.timing = timing
             self.cluster = cluster
@@ -32,12 +32,12 @@ package final class PeerTransport {
     package enum Event: Sendable {
         case message(RaftMessage, from: NodeID)
         case info([UInt8], from: NodeID)
-        /// The timing of a peer, before any message on its new connection. Older versions announce none.
-        case timing(LeaseTiming?, of: NodeID)
+        /// The timing of a peer, before any message on its new connection.
+        case timing(LeaseTiming, of: NodeID)
         case peerMessage([UInt8], from: NodeID)
         /// Like the timing, this comes before any message on the connection.
         case logSummary(LogSummary, of: NodeID)
-        /// The peer was refused, because its data directory was rolled back. Older versions send no summary.
+        /// The peer was refused, because its data directory was rolled back.
         case rolledBack(NodeID, logEnd: LogSummary)
         case logComparison(LogComparisonMessage, from: NodeID)
         /// A connection to the Raft port that is meant for the application rather than for consensus, such as a peer
@@ -62,7 +62,7 @@ package final class PeerTransport {
     static let acceptBackoff = Nanoseconds.milliseconds(100)
     static let userTimeout = Nanoseconds.seconds(2)
     private static let maxBridgedStall: Nanoseconds = .seconds(5)
-    /// A peer message that only makes a silent connection time out. Older versions ignore it.
+    /// A peer message that only makes a silent connection time out.
     static let keepAlive: [UInt8] = [0xC6]
     private static let keepAliveInterval = Nanoseconds.seconds(1)
 
@@ -80,7 +80,7 @@ package final class PeerTransport {
     /// The last index of the local log. It is sent on each new outbound connection, so that the peer can detect a
     /// rolled-back data directory.
     package var lastLogIndex = LogIndex.zero
-    var summarizeLog: () -> (committed: LogSummary?, end: LogSummary?) = { (nil, nil) }
+    var summarizeLog: () -> (committed: LogSummary, end: LogSummary) = { (.empty, .empty) }
     var links: [NodeID: PeerLink] = [:]
     /// The total number of outbound connections to peers opened so far, counting both control and bulk connections.
     var openedCount: UInt64 = 0
@@ -156,7 +156,12 @@ package final class PeerTransport {
     /// Queues a Raft message for the next `flush`. Returns false if it was dropped and will certainly not be sent.
     @discardableResult
     package func send(_ message: RaftMessage, to peer: NodeID) -> Bool {
-        send(.message(message), to: peer, on: message.lane)
+        if message.lane == .bulk, let link = links[peer], !hasAdmittedControlLane(link) {
+            // The peer's version is unknown, and the first release would skip the entries that it cannot read.
+            link.framesDropped += 1
+            return false
+        }
+        return send(.message(message), to: peer, on: message.lane)
     }
 
     /// Returns nil unless datagrams may be exchanged with the peer. They only bridge stalls, because a leader that cannot
@@ -340,9 +345,7 @@ package final class PeerTransport {
         links[peer]?.inboundRefusal = nil
     }
 
-    private func isRolledBack(_ peer: NodeID) -> Bool {
-        links[peer]?.inboundRefusal?.contains(Self.rollbackVerdict(peer)) == true
-    }
+    private func isRolledBack(_ peer: NodeID) -> Bool { links[peer]?.inboundRefusal == .rolledBack }
 
     /// The peers that refuse this node because its data directory was rolled back.
     var rollbackReporters: [NodeID] { links.compactMap { reportsRollback($0.value) ? $0.key : nil } }
@@ -379,22 +382,26 @@ package final class PeerTransport {
         package var isRolledBack: Bool
         /// Whether the peer refuses this node because this node's data directory was rolled back.
         package var reportsRollback: Bool
+        /// Whether this node refuses the peer because of its version.
+        package var isOutdated: Bool
     }
 
     package func peers(at now: Instant) -> [PeerState] {
         links.keys.sorted().map { id in
             let link = links[id]!
+            let refusal: String? = link.inboundRefusal.map { "this node refuses it: \($0.reason(for: id))" }
             return PeerState(
                 id: id, address: link.address, resolved: link.resolved,
                 isConnected: link.control.openToken != nil, lastReceived: link.packetLoss.lastActivity,
-                framesDropped: link.framesDropped, refusal: link.inboundRefusal ?? link.outboundRefusal,
+                framesDropped: link.framesDropped, refusal: refusal ?? link.outboundRefusal,
                 losesLargePackets: link.packetLoss.losesLargePackets(at: now),
                 missesReports: link.packetLoss.missesReports(at: now),
                 stallsHandshakes: link.packetLoss.stallsHandshakes(at: now),
                 usesPlaintext: [link.control.openToken, link.bulk.openToken].contains { token in
                     token.flatMap { connections[$0] }?.usesTLS == false
                 }, clone: link.clones.clone(at: now),
-                isRolledBack: isRolledBack(id), reportsRollback: reportsRollback(link))
+                isRolledBack: isRolledBack(id), reportsRollback: reportsRollback(link),
+                isOutdated: link.inboundRefusal == .outdated)
         }
     }
 

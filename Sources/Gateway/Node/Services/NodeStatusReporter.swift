@@ -94,7 +94,7 @@ struct NodeStatusReporter: Sendable {
         sources.isDemo = DemoEnvironment.isSet
         sources.interimCertificateExpiries = dataPlane.withState { $0.interimCertificateExpiries }
         sources.refusedPeers = (context.raft.status?.peers ?? []).filter {
-            $0.isRolledBack || $0.refusal != nil && $0.isHeard(at: now)
+            $0.isRolledBack || $0.isOutdated || $0.refusal != nil && $0.isHeard(at: now)
         }
         .map(\.id)
         return sources

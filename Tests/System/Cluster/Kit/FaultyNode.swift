@@ -15,9 +15,13 @@ final class FaultyNode {
         let incarnation = try cluster.storage(of: id, into: &recovered).identity.incarnation
         term = recovered.hardState.term
         poller = try SharedPoller()
+        // A transport sends entries and snapshots only to a peer that has connected to it.
+        let address = try #require(cluster.nodes.first { $0.id == id }).raft
         transport = try PeerTransport(
-            local: .init(cluster: ClusterNameAndIncarnation("test"), id: NodeID(UInt64(id)), incarnation: incarnation),
-            listener: try Socket.listen(on: SocketAddress("127.0.0.1:0")!), registry: recovered.peers, poller: poller,
+            local: .init(
+                cluster: ClusterNameAndIncarnation("test"), id: NodeID(UInt64(id)), incarnation: incarnation,
+                timing: LeaseTiming(.cautious)),
+            listener: try Socket.listen(on: address), registry: recovered.peers, poller: poller,
             firstToken: 1, resolve: { _ in true })
         transport.connect(to: cluster.nodes.map { PeerAddress(id: NodeID(UInt64($0.id)), address: "\($0.raft)") })
     }
@@ -27,9 +31,11 @@ final class FaultyNode {
         let isLogged = eventually(every: 20) { () -> Bool? in
             let now = Instant.now()
             transport.tick(at: now)
-            for event in (try? poller.poll()) ?? [] {
+            let events = (try? poller.poll()) ?? []
+            for event in events where transport.priority(of: event.token) != .unauthenticated {
                 transport.handle(token: event.token, readiness: event.readiness, at: now)
             }
+            transport.serveUnauthenticated(events, at: now)
             for node in cluster.running { transport.send(message, to: NodeID(UInt64(node.id))) }
             transport.flush(at: now)
             _ = transport.drainEvents()

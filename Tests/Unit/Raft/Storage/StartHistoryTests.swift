@@ -43,7 +43,7 @@ import Testing
         #expect(history.contains(first) && history.contains(.init(number: 1, mark: 999)))
         #expect(!history.contains(.init(number: history.count, mark: 999)))
         #expect(!history.contains(.init(number: history.count + 1, mark: 1)))
-        let message = NodeStartHistoryMessage(history: history, last: LogIndex(7))
+        let message = NodeStartHistoryMessage(history: history, last: LogIndex(7), timing: LeaseTiming(.lan))
         #expect(try NodeStartHistoryMessage(message.encoded()) == message)
         #expect(try NodeStartHistoryMessage([5, 1]) == nil)
     }
@@ -55,7 +55,8 @@ import Testing
         var storage = try NodeStorage.open("/data", disk: disk, owner: owner, into: &recovered)
         #expect(try PeerStartHistoryFile.load(from: "/data", disk) == PeerStartHistoryFile())
         var peerStarts = PeerStartHistoryFile()
-        let message = NodeStartHistoryMessage(history: NodeStartHistory(marks: [3, 4]), last: LogIndex(9))
+        let message = NodeStartHistoryMessage(
+            history: NodeStartHistory(marks: [3, 4]), last: LogIndex(9), timing: LeaseTiming(.lan))
         #expect(peerStarts.register(NodeID(2), incarnation: 8, message) == .updated)
         #expect(peerStarts.register(NodeID(2), incarnation: 8, message) == .known)
         let didChange = peerStarts.recordCommit(NodeID(2), through: LogIndex(9))
@@ -64,12 +65,14 @@ import Testing
         #expect(try PeerStartHistoryFile.load(from: "/data", disk) == peerStarts)
         #expect(
             peerStarts.register(
-                NodeID(2), incarnation: 8, NodeStartHistoryMessage(history: message.history, last: LogIndex(8)))
+                NodeID(2), incarnation: 8,
+                NodeStartHistoryMessage(history: message.history, last: LogIndex(8), timing: LeaseTiming(.lan)))
                 == .rolledBack)
         // A different incarnation of the data directory is not a rollback. `PeerIncarnationFile` detects that case.
         #expect(
             peerStarts.register(
-                NodeID(2), incarnation: 9, NodeStartHistoryMessage(history: NodeStartHistory(marks: [1]), last: .zero))
+                NodeID(2), incarnation: 9,
+                NodeStartHistoryMessage(history: NodeStartHistory(marks: [1]), last: .zero, timing: LeaseTiming(.lan)))
                 == .updated)
     }
 

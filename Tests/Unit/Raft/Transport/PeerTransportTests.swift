@@ -31,7 +31,7 @@ struct PeerTransportTests {
             transport = try PeerTransport(
                 local: .init(
                     cluster: ClusterNameAndIncarnation(cluster), id: NodeID(id), incarnation: incarnation ?? id,
-                    starts: starts),
+                    starts: starts, timing: LeaseTiming(.lan)),
                 certificate: certificate, policy: policy, listener: listener,
                 registry: registry, peerStarts: peerStarts, poller: poller, firstToken: 1, resolve: { _ in true })
         }

@@ -95,7 +95,8 @@ struct UnauthenticatedConnectionTests {
     private func makePeerStarts(of history: NodeStartHistory, holding index: UInt64 = 0) -> PeerStartHistoryFile {
         var peerStarts = PeerStartHistoryFile()
         _ = peerStarts.register(
-            NodeID(2), incarnation: 2, NodeStartHistoryMessage(history: history, last: LogIndex(index)))
+            NodeID(2), incarnation: 2,
+            NodeStartHistoryMessage(history: history, last: LogIndex(index), timing: LeaseTiming(.lan)))
         _ = peerStarts.recordCommit(NodeID(2), through: LogIndex(index))
         return peerStarts
     }
@@ -122,14 +123,6 @@ struct UnauthenticatedConnectionTests {
         let intact = try TransportNode(2, starts: NodeStartHistory(marks: [1, 2]))
         intact.transport.lastLogIndex = LogIndex(50)
         #expect(try connects(one, intact))
-    }
-
-    @Test("a program of the first release says nothing of its starts, and is let in as before")
-    func peerWithoutAStartHistoryIsAccepted() throws {
-        let one = try TransportNode(
-            1, registry: PeerIncarnationFile([NodeID(2): 2]),
-            peerStarts: makePeerStarts(of: NodeStartHistory(marks: [1, 2])))
-        #expect(try connects(one, TransportNode(2)))
     }
 
     // MARK: Name resolution

@@ -76,9 +76,7 @@ package final class GatewayNode: Sendable {
         let dataPlane = DataPlaneState(
             roundRobinOffset: Int(configuration.node.id.number) - 1, workers: proxy.workers)
         dataPlane.reportExtension.update { [hasPeerCache = proxy.peerCacheServer != nil] in
-            ($0.isWitness, $0.timing, $0.confirmsChanges) = (
-                configuration.isWitness, configuration.timing.rawValue, true
-            )
+            ($0.isWitness, $0.timing) = (configuration.isWitness, configuration.timing.rawValue)
             $0.nodeFile = absolutePath(path)
             $0.adoptsTLS = TLSRecordLayer.forThisMachine == .gwnode
             if hasPeerCache, !configuration.isWitness { $0.cacheSecret = cacheSecret }

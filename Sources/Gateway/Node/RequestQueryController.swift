@@ -94,10 +94,6 @@ final class RequestQueryController: Sendable {
         for member in MemberDirectory(of: view, node).members where member.id != node.node.id {
             if view?.connected.contains(member.id) != true {
                 gathering.skip(nodeNamed: member.name, .disconnected)
-            } else if let level = view?.lastReports[member.id]?.capabilities?.newestLevel,
-                level < Int(FeatureLevel.third.rawValue)
-            {
-                gathering.skip(nodeNamed: member.name, .outdated)
             } else {
                 gathering.expect(member.id, named: member.name)
                 send(question, member.id)

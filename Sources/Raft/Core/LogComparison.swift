@@ -3,8 +3,7 @@ import Posix
 /// Compares a follower's committed entries with the leader's by their content. Raft compares only terms and indexes, and
 /// nodes that were reverted to a snapshot of their machines can give those to other entries.
 ///
-/// The follower asks after each new connection and in each new term. Replication does not wait for the reply, because
-/// older leaders send none.
+/// The follower asks after each new connection and in each new term. Replication does not wait for the reply.
 package struct LogComparison: Sendable {
     private static let retryInterval: Nanoseconds = .seconds(1)
 

@@ -154,8 +154,7 @@ extension BinaryWriter {
         case .notLeader(let leader):
             write(UInt8(0))
             write(leader)
-        // Nodes of the first release have no wire code for a proposal that failed because of the disk, so it is sent as
-        // `overloaded`.
+        // No wire code says that a proposal failed because of the disk, and 0.4.0 would refuse a new one.
         case .overloaded, .diskFull, .storageFailed: write(UInt8(1))
         case .tooLarge: write(UInt8(2))
         case .handingOver: write(UInt8(3))
@@ -169,7 +168,6 @@ enum RaftWireLimits {
     static let maxAge: UInt64 = 1 << 60
     static let maxEntries = 1 << 16
     static let maxSnapshotBytes: UInt64 = 4 << 30
-    /// Releases before 0.3.0 read 64, but allow only 16 virtual addresses.
     static let maxResources = 256
 }
 

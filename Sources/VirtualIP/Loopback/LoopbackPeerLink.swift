@@ -12,13 +12,10 @@ package final class LoopbackPeerLink: Sendable {
         /// The notice key of each other node's current process.
         package var peers: [NodeID: ReleaseNoticeSigningKey]
         package var lease: LeaderLease?
-        /// False while a node may run a version that opens new sockets beside the shared ones.
-        package var sharesSockets: Bool
 
-        package init(peers: [NodeID: ReleaseNoticeSigningKey], lease: LeaderLease?, sharesSockets: Bool) {
+        package init(peers: [NodeID: ReleaseNoticeSigningKey], lease: LeaderLease?) {
             self.peers = peers
             self.lease = lease
-            self.sharesSockets = sharesSockets
         }
     }
 
@@ -130,7 +127,7 @@ package final class LoopbackPeerLink: Sendable {
 
     private func update(_ watchers: inout [LoopbackWatcher], _ cluster: Cluster, _ deliver: (Event) -> Void) {
         let now = Instant.now()
-        let isSharing = cluster.sharesSockets && !watchers.isEmpty
+        let isSharing = !watchers.isEmpty
         let held = state.withLock { state in
             state.isSharing = isSharing
             state.known.expire(at: now)

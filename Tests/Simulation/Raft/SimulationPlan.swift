@@ -17,7 +17,7 @@ package struct SimulationPlan: Sendable {
     /// The number of entries that a node applies between two snapshots.
     package var entriesPerSnapshot: UInt64 = 12
     package var keyCount = 3
-    /// The number of nodes that, like version 0.3.0, neither renew the long lease nor wait longer for votes.
+    /// The number of nodes without `adaptsLease`, which neither renew the long lease nor wait longer for votes.
     var fixedLeaseNodes: UInt64
     /// Whether the disks of any set of nodes stop working for seconds.
     var hasStorageOutage: Bool

@@ -120,8 +120,6 @@ extension RouteTrafficInterval: BinaryCodable {
         span = Nanoseconds(try reader.read())
         guard span > .zero else { throw .invalid(label: "route sample duration", offset: offset) }
         routes = try reader.readList("busy routes", limit: Limit.routes)
-        // Older versions neither write nor read what follows the list.
-        if reader.isAtEnd { return }
         for index in routes.indices { routes[index].clientErrors = try reader.read() }
     }
 

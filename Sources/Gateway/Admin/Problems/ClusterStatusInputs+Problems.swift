@@ -64,7 +64,7 @@ extension ClusterStatusInputs {
     {
         var findings = ClusterProblemEvaluator.findings(in: status).filter { finding in
             // Skip problems that a node has already reported in detail. A node sends each certificate problem twice: in
-            // its `NodeReportExtension` and, for older versions, in its `NodeReport`.
+            // its `NodeReportExtension` and in its `NodeReport`.
             finding.upstream != nil || !reported.contains { group in group.problem.summary.contains(finding.summary) }
         }
         if let unconfirmed = unconfirmedViewFinding(in: status) {

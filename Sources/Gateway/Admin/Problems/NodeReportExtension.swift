@@ -6,11 +6,11 @@ import State
 import TLS
 import VirtualIP
 
-/// Additional status that a node sends alongside its `NodeReport`. The report itself cannot grow, because older
-/// versions require its exact format version.
+/// Additional status that a node sends alongside its `NodeReport`. The report itself cannot grow, because its
+/// readers require the exact format version.
 ///
-/// Each attribute has a tag and a length, so a node skips those that it does not know. A version that predates
-/// extensions ignores the whole message. New attributes get a new tag, and the meaning of a tag never changes.
+/// Each attribute has a tag and a length, so a node skips those that it does not know. New attributes get a new
+/// tag, and the meaning of a tag never changes.
 package struct NodeReportExtension: Equatable, Sendable {
     /// The ID of the process that sent this status. Peers disregard the status once the node's reports come from
     /// another process.
@@ -24,7 +24,7 @@ package struct NodeReportExtension: Equatable, Sendable {
     /// The first virtual address of each network in which the node's router responds.
     package var networksWithRouter: [IPAddress] = []
     package var fileDigests: FileDigests = FileDigests()
-    /// False if the node's virtual address provider is `none`. Nil for older versions, which do not report this.
+    /// False if the node's virtual address provider is `none`. Nil just after a start.
     package var canHoldAddresses: Bool?
     /// The resolution status of the backend DNS names that the node resolves.
     package var dnsReports: [DNSResolutionStatus] = []
@@ -56,35 +56,32 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var anycastStanding: AnycastStanding?
     /// Whether the node can continue the TLS connections of another.
     package var adoptsTLS = false
-    /// The public key of the node's `SessionKeyring`. Nil for older versions.
+    /// The public key of the node's `SessionKeyring`.
     package var sessionKey: [UInt8]?
-    /// Nil for older versions, and for providers without forwarding.
+    /// Nil for providers without forwarding.
     package var forwarding: ForwardingStatus?
     /// Whether the node is drained, and `forwarding` already counts the connections of all addresses that it gave up.
     package var hasHandedOver = false
-    /// The names of the check programs that the node has and can run. Nil for older versions.
+    /// The names of the check programs that the node has and can run. Nil just after a start.
     package var checkPrograms: [String]?
-    /// The name of the node's timing profile. Nil for older versions.
+    /// The name of the node's timing profile.
     package var timing: String?
-    /// The absolute path of the node file. Nil for older versions.
+    /// The absolute path of the node file.
     package var nodeFile: String?
-    /// Whether the node replies to a `ChangeConfirmation`.
-    package var confirmsChanges = false
     /// How far the sender's wall clock is ahead of the receiver's, or nil if a delay could explain the difference.
     package var clockOffsetSeconds: Int?
-    /// Nil for older versions, and just after a start.
+    /// Nil just after a start.
     package var unreachablePeers: UnreachablePeers?
-    /// The newest change that is in effect on the node, or zero while its disk is slow. Nil for older versions.
+    /// The newest change that is in effect on the node, or zero while its disk is slow.
     package var promptlyServedChange: LogIndex?
     /// Nil unless the node leads with a long lease.
     package var longLease: LongLeaseStatus?
-    /// Nil for older versions.
     package var load: NodeLoad?
     /// The requests in flight at each backend. Empty while a `NodeReport`, which is sent more often, has room for all.
     private(set) var activeRequests: [BackendFingerprint: Int] = [:]
     /// The backends that count as down, but with which the node serves clients.
     package var servingLastResorts: Set<BackendFingerprint> = []
-    /// The node's load on each upstream with autoscaling. Empty for older versions.
+    /// The node's load on each upstream with autoscaling.
     package var upstreamLoads: [String: UpstreamLoad] = [:]
     /// The latest results of the scaling hooks that the node has repeated. The log takes only a decision's first result.
     package var repeatedScalingHooks: [ScalingHookResultCommand] = []
@@ -115,11 +112,11 @@ package struct NodeReportExtension: Equatable, Sendable {
     package static let maxProbedNetworks: Int = 16
     static let minClockOffsetSeconds = 10
 
+    /// Version 0.4.0 also sends the tags 4, 50, 71, 145, 174 and 177, so they cannot get a new meaning.
     private enum Tag: UInt16 {
         case pid = 1
         case newestLevel = 2
         case problems = 3
-        case serving = 4
         case dnsReports = 5
         case routes = 6
         case busyKeys = 7
@@ -129,13 +126,10 @@ package struct NodeReportExtension: Equatable, Sendable {
         case cacheSecret = 32
         case holdsAloneSince = 40
         case isWitness = 41
-        case storage = 50
         case otherEncryptionKeyIDs = 70
-        case unreadableSecrets = 71
         case traffic = 115
         case tcpConnections = 123
         case adoptsTLS = 140
-        case lacksBGPConnection = 145
         case anycastStanding = 150
         case forwarding = 160
         case hasHandedOver = 161
@@ -145,10 +139,8 @@ package struct NodeReportExtension: Equatable, Sendable {
         case confirmsChanges = 171
         case wallTime = 172
         case unreachablePeers = 173
-        case lacksCarrier = 174
         case bgpFamilies = 175
         case lostRoutes = 176
-        case unreachableAddresses = 177
         case canWatchKubernetes = 178
         case promptlyServedChange = 180
         case longLease = 181
@@ -177,7 +169,7 @@ package struct NodeReportExtension: Equatable, Sendable {
             writer.write(tag.rawValue)
             writer.write(bytes: attributeWriter.bytes)
         }
-        // Released versions refuse a long attribute even if they do not know it, so a long list repeats its tag.
+        // A reader refuses a long attribute even if it does not know it, so a long list repeats its tag.
         func writeInParts<Element>(_ tag: Tag, _ list: [Element], _ element: (inout BinaryWriter, Element) -> Void) {
             for start in stride(from: 0, to: list.count, by: Self.maxPartLength) {
                 write(tag) { $0.write(list: list[start...].prefix(Self.maxPartLength), element) }
@@ -185,23 +177,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         }
         write(.pid) { $0.write(pid) }
         write(.newestLevel) { $0.write(newestLevel) }
-        write(.serving) { writer in
-            writer.write(impairments.count(of: .closedPort))
-            writer.write(impairments.count(of: .failedClaim, .unusableInterface))
-        }
-        if !impairments.all.isEmpty {
-            write(.storage) { writer in
-                writer.write(impairments.count(of: .missingFileRoot))
-                writer.write(impairments.contains(.cannotBuffer))
-                writer.write(impairments.contains(.fullDisk))
-            }
-            write(.unreadableSecrets) { $0.write(impairments.count(of: .missingEncryptionKey)) }
-            write(.lacksBGPConnection) { $0.write(impairments.contains(.noBGPConnection)) }
-            write(.lacksCarrier) { $0.write(impairments.contains(.noCarrier)) }
-            write(.unreachableAddresses) { $0.write(impairments.count(of: .unreachableRoute)) }
-            // The list comes last, because it replaces what a reader has taken from the released fields above.
-            write(.impairments) { $0.write(list: impairments.all) }
-        }
+        if !impairments.all.isEmpty { write(.impairments) { $0.write(list: impairments.all) } }
         if portProbes != ClientPortProbes() { write(.portProbes, portProbes.write) }
         if !networksWithRouter.isEmpty { write(.networksWithRouter) { $0.write(list: networksWithRouter) } }
         if fileDigests != FileDigests() { write(.fileDigests, fileDigests.write) }
@@ -228,7 +204,8 @@ package struct NodeReportExtension: Equatable, Sendable {
         if let checkPrograms { write(.checkPrograms) { $0.write(list: checkPrograms) { $0.write($1) } } }
         if let timing { write(.timing) { $0.write(timing) } }
         if let nodeFile { write(.nodeFile) { $0.write(nodeFile) } }
-        if confirmsChanges { write(.confirmsChanges) { $0.write(true) } }
+        // Without this, version 0.4.0 would not wait for this node to confirm a change.
+        write(.confirmsChanges) { $0.write(true) }
         if let wallTime { write(.wallTime) { $0.write(wallTime) } }
         if let unreachablePeers { write(.unreachablePeers, unreachablePeers.write) }
         if !bgpFamilies.isEmpty { write(.bgpFamilies) { $0.write(bgpFamilies.rawValue) } }
@@ -275,13 +252,6 @@ package struct NodeReportExtension: Equatable, Sendable {
                 let reported = try attribute.readList(
                     of: ClusterProblem.self, "problems", limit: ClusterProblemList.Limit.problems)
                 for problem in reported { problems.record(problem) }
-            case .serving:
-                try impairments.readCount(of: .closedPort, from: &attribute)
-                try impairments.readCount(of: .failedClaim, from: &attribute)
-            case .storage:
-                try impairments.readCount(of: .missingFileRoot, from: &attribute)
-                try impairments.readFlag(of: .cannotBuffer, from: &attribute)
-                try impairments.readFlag(of: .fullDisk, from: &attribute)
             case .impairments:
                 impairments = NodeImpairments(try attribute.readList("conditions", limit: NodeImpairments.maxCount))
             case .portProbes: portProbes = try attribute.read()
@@ -301,12 +271,10 @@ package struct NodeReportExtension: Equatable, Sendable {
                 otherEncryptionKeyIDs = try attribute.readList("keys", limit: Self.maxEncryptionKeys) {
                     reader throws(BinaryDecodingError) in try reader.read(UInt64.self)
                 }
-            case .unreadableSecrets: try impairments.readCount(of: .missingEncryptionKey, from: &attribute)
             case .acmeChallengeMark: acmeChallengeMark = try attribute.read()
             case .holdsAloneSince: holdsAloneSince = try attribute.read()
             case .anycastStanding: anycastStanding = AnycastStanding(rawValue: try attribute.read()) ?? .withdrawn
             case .isWitness: isWitness = try attribute.readBool("is witness")
-            case .lacksBGPConnection: try impairments.readFlag(of: .noBGPConnection, from: &attribute)
             case .adoptsTLS: adoptsTLS = try attribute.readBool("adopts TLS")
             case .sessionKey: sessionKey = try attribute.readBytes("public key", limit: EphemeralKeyPair.publicKeyBytes)
             case .forwarding: forwarding = try ForwardingStatus(from: &attribute, at: now)
@@ -318,9 +286,7 @@ package struct NodeReportExtension: Equatable, Sendable {
                 }
             case .nodeFile: nodeFile = try attribute.readString("node file", limit: Self.maxAttributeBytes)
             case .timing: timing = try attribute.readString("timing", limit: GatewayLimits.nameBytes)
-            case .confirmsChanges: confirmsChanges = try attribute.readBool("confirms changes")
             case .unreachablePeers: unreachablePeers = try UnreachablePeers(from: &attribute)
-            case .lacksCarrier: try impairments.readFlag(of: .noCarrier, from: &attribute)
             case .bgpFamilies: bgpFamilies = BGPFamilies(rawValue: try attribute.read())
             case .lostRoutes:
                 failingRoutes = RouteReachability.Report(
@@ -329,7 +295,6 @@ package struct NodeReportExtension: Equatable, Sendable {
                 stayingUntilClaimed = try attribute.readList("addresses", limit: maxVirtualAddresses)
             case .neverReachedRoutes:
                 failingRoutes?.neverReached = try attribute.readList("routes", limit: Self.maxLostRoutes)
-            case .unreachableAddresses: try impairments.readCount(of: .unreachableRoute, from: &attribute)
             case .canWatchKubernetes: canWatchKubernetes = try attribute.readBool("can watch Kubernetes")
             case .promptlyServedChange: promptlyServedChange = LogIndex(try attribute.read())
             case .load: load = try NodeLoad(from: &attribute)
@@ -360,7 +325,7 @@ package struct NodeReportExtension: Equatable, Sendable {
                 clockOffsetSeconds = abs(offset) < Self.minClockOffsetSeconds ? nil : offset
             case .cacheSecret:
                 cacheSecret = PreSharedKey(bytes: try attribute.readBytes("secret", limit: PreSharedKey.byteCount))
-            case nil: break
+            case .confirmsChanges, nil: break
             }
         }
     }

@@ -22,7 +22,6 @@ package struct RequestGathering: Sendable {
     /// The reason why a node's requests are missing.
     package enum Silence: String, Sendable {
         case disconnected = "it is not connected"
-        case outdated = "it runs an older version of gwnode"
         case timedOut = "it did not answer in time"
     }
 

@@ -234,8 +234,7 @@ package enum ClusterProblemEvaluator {
         return hostPort.host
     }
 
-    /// Returns the certificate file problems that nodes list in their reports, which is the only kind that older
-    /// versions report.
+    /// Returns the certificate file problems that nodes list in their reports.
     @Sendable private static func certificateFiles(_ status: StatusDocument) -> [Finding] {
         status.nodes.filter(\.alive).flatMap { node in
             node.problems.map { problem in

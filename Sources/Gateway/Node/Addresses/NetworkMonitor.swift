@@ -172,7 +172,7 @@ final class NetworkMonitor: Sendable {
         for address in raft.peerAddresses.values { socket.send(probe, to: address) }
         let senders = view.reachable(at: .now()).filter { peer in
             guard isNeeded, let last = view.lastReports[peer] else { return false }
-            return last.report.guardIdentity != nil && last.reportExtension.newestLevel >= FeatureLevel.third.rawValue
+            return last.report.guardIdentity != nil
         }
         let counts = silentChecks.withLock { counts in
             counts = Dictionary(senders.map { ($0, counts[$0, default: 0] + 1) }, uniquingKeysWith: max)

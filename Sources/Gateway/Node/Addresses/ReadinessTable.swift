@@ -31,19 +31,15 @@ package struct ReadinessTable {
         let local: NodeReportExtension = dataPlane.reportExtension.current
         directory = MemberDirectory(of: view, node)
         eligibility = LeaderEligibility(of: view, local: local)
-        reports = view.reachableReports(at: now).filter { $0.value.newestLevel > FeatureLevel.released.rawValue }
+        reports = view.reachableReports(at: now).filter { id, _ in view.lastReports[id]?.hasExtension == true }
         reports[node.node.id] = local
-        // An older gateway would look better only because it measures less, and would hand the addresses back.
-        let hasOlderGateway: Bool = reports.contains { id, report in
-            report.newestLevel < FeatureLevel.fifth.rawValue && !eligibility.witnesses.contains(id)
-        }
         // Followers try to watch Kubernetes only when the leader cannot, and must then show that they can.
         let needsWatcher: Bool = view.raft.leader.flatMap { reports[$0]?.canWatchKubernetes } == false
         for (id, report) in reports {
             var impairments: NodeImpairments = report.impairments
             if !(report.canWatchKubernetes ?? !needsWatcher) { impairments.set(NodeImpairment(.cannotWatchKubernetes)) }
             impairments.addFailingRoutes(of: id, reach, dataPlane)
-            nodes[id] = hasOlderGateway ? impairments.knownToReleasedVersions : impairments
+            nodes[id] = impairments
             // A node that abstains from a check never reports its result.
             if !reach.hasPendingChecks(on: id) || impairments.contains(.missingCheckProgram) { checked.insert(id) }
             if mayLead(id), id == view.raft.leader || !impairments.affectVotes { candidates.insert(id) }
@@ -105,7 +101,7 @@ extension UpstreamReachability {
 }
 
 extension NodeImpairments {
-    /// The replicated health reports show unreachable upstreams before a node reports them, and for older versions too.
+    /// The replicated health reports show unreachable upstreams before a node reports them.
     fileprivate mutating func addFailingRoutes(
         of node: NodeID, _ reach: UpstreamReachability, _ dataPlane: DataPlaneState
     ) {

@@ -56,10 +56,7 @@ enum VirtualAddressSetup {
             try LoopbackPeerLink(key: key) {
                 view.current.map { view in
                     LoopbackPeerLink.Cluster(
-                        peers: view.lastReports.mapValues(\.report.noticeKey), lease: view.raft.lease,
-                        sharesSockets: view.lastReports.values.allSatisfy {
-                            $0.reportExtension.newestLevel >= FeatureLevel.third.rawValue
-                        })
+                        peers: view.lastReports.mapValues(\.report.noticeKey), lease: view.raft.lease)
                 }
             } deliver: { event in
                 switch event {

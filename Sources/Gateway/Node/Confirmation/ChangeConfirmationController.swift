@@ -26,9 +26,9 @@ final class ChangeConfirmationController: Sendable {
 
     func wait(for index: LogIndex, in view: ClusterStateView?, _ completion: @escaping Completion) {
         let now = Instant.now()
-        let peers = view?.reachable(at: now).filter { view?.lastReports[$0]?.reportExtension.confirmsChanges == true }
+        let peers: [NodeID] = view?.reachable(at: now) ?? []
         let isStopped = state.withLock { state in
-            if !state.isStopped { state.changes.add(completion, for: index, on: peers ?? [], at: now) }
+            if !state.isStopped { state.changes.add(completion, for: index, on: peers, at: now) }
             return state.isStopped
         }
         if isStopped { completion([]) } else { wake() }

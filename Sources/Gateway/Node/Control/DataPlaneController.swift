@@ -137,8 +137,6 @@ package final class DataPlaneController {
         guard let view = view.current, let served = view.served else { return }
         issuerKeys.update(view)
         workers.adopt(served.signOuts)
-        let levelOfMembers: FeatureLevel = view.levelOfMembers()
-        workers.admissions.adopt(levelOfMembers)
         loader.adopt(
             isUpgrading: view.state.level < .newest && !view.memberReleases(node).members(before: .current).isEmpty)
         encryption.update(view, derivesKeys: secrets.derivesKeys)

@@ -119,11 +119,8 @@ final class ProbeController: Sendable {
         let message = ProbeMessage(number: number, question: question).encoded()
         let reachable = view.reachable(at: .now())
         for member in MemberDirectory(of: view, prober.node).members where member.id != localID {
-            let level = view.lastReports[member.id]?.capabilities?.newestLevel ?? 0
             if !reachable.contains(member.id) {
                 round.report.skipped[member.name] = "unreachable"
-            } else if level < Int(FeatureLevel.fifth.rawValue) {
-                round.report.skipped[member.name] = "older version"
             } else if let message {
                 round.awaited[member.id] = member.name
                 send(message, member.id)

@@ -23,14 +23,11 @@ package final class AdmissionService: Sendable {
     private let published: Lock<Published> = Lock(Published())
     private let delegation: Lock<Delegation> = Lock(Delegation())
     private let isDelegating: Atomic<Bool> = Atomic(false)
-    private let isReadableByPeers: Atomic<Bool> = Atomic(false)
 
     init(_ signIn: SignInService, workers: [WorkerHandle]) {
         self.signIn = signIn
         self.workers = workers
     }
-
-    package func adopt(_ level: FeatureLevel) { isReadableByPeers.store(level >= .fifth, ordering: .relaxed) }
 
     /// Call this after the workers were sent the table. Most tables differ only in their backends, and start no sweep.
     func adopt(_ table: RoutingTable) {
@@ -69,7 +66,7 @@ package final class AdmissionService: Sendable {
 
     /// Returns the value for `TunnelOrigin.admission`.
     func export(_ admission: Admission?) -> [UInt8] {
-        guard isReadableByPeers.load(ordering: .relaxed), let admission, admission.route != nil else { return [] }
+        guard let admission, admission.route != nil else { return [] }
         return admission.encodedForTunnel
     }
 

@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 /// Finds out from which peers forwarded frames reach this node. Some networks drop a frame whose source address is not
-/// the sender's, and older versions forward nothing.
+/// the sender's, and not every peer takes part in forwarding.
 struct ForwardingPaths {
     typealias Action = ConnectionForwarding.Action
 

@@ -34,7 +34,6 @@ package struct OrphanConnectionList: Equatable, Sendable {
         writer.write(Self.version)
         writer.write(list: images)
         writer.write(list: ended)
-        // Tunnels need feature level 3, so a node that cannot read them never gets any.
         if !tunnels.isEmpty { writer.write(list: tunnels) }
         return writer.bytes
     }

@@ -9,7 +9,7 @@ package struct TunnelOrigin: Hashable, Sendable {
     /// Whether a listener with `forwardTo` opened the tunnel, rather than an HTTP upgrade.
     package var isTCP: Bool
     /// The encoded facts by which a WebSocket was admitted, so that its next worker can end it when they no longer
-    /// suffice. They are empty while a member runs 0.3.0 or earlier.
+    /// suffice.
     package var admission: [UInt8] = []
 
     package static let maxAdmissionBytes: Int = 2048

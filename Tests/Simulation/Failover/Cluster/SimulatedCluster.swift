@@ -19,7 +19,7 @@ final class SimulatedCluster {
         var migratesConnections = true
         var forwardsConnections = false
         var timing = RaftTiming.lan
-        /// The nodes that make promises but, like version 0.3.0, neither renew the long lease nor wait longer for votes.
+        /// The nodes without `adaptsLease`, which make promises but neither renew the long lease nor wait longer for votes.
         var fixedLeaseNodes: Set<NodeID> = []
         /// The spreader's stable period and the backoff after a resignation, shortened so that a run has many loans.
         let stablePeriod = Nanoseconds.milliseconds(100)

@@ -39,7 +39,7 @@ import Testing
     @Test func mergesAnswersAndNamesSilentNodes() throws {
         var gathering = RequestGathering(try RequestQuery(["limit": "2", "after": "1.5,3.7"]))
         for number: UInt64 in 1...3 { gathering.expect(NodeID(number), named: "gw\(number)") }
-        gathering.skip(nodeNamed: "gw4", .outdated)
+        gathering.skip(nodeNamed: "gw4", .disconnected)
         gathering.add(NodeRequests(requests: [request(at: "1"), request(at: "3")], last: 9), from: NodeID(1))
         for _ in 0..<2 {
             gathering.add(NodeRequests(requests: [request(at: "2")], last: 4, missed: 5), from: NodeID(2))

@@ -40,23 +40,6 @@ import VirtualIP
         #expect(try NodeReportExtension(decoding: reportExtension.encoded()) == reportExtension)
     }
 
-    @Test func releasedFieldsCarryTheirConditions() throws {
-        var reportExtension = NodeReportExtension(pid: 7)
-        let conditions: [NodeCondition] = [
-            .noCarrier, .noBGPConnection, .unreachableRoute, .closedPort, .missingEncryptionKey, .failedClaim,
-            .missingFileRoot,
-            .cannotBuffer, .fullDisk,
-        ]
-        for condition in conditions {
-            reportExtension.impairments = NodeImpairments([NodeImpairment(condition)])
-            var bytes = reportExtension.encoded()
-            let (listTag, unknownTag): (UInt8, UInt8) = (182, 255)
-            let position = try #require(bytes.firstIndex(of: listTag))
-            bytes[position] = unknownTag
-            #expect(try NodeReportExtension(decoding: bytes) == reportExtension)
-        }
-    }
-
     @Test func skipsUnknownAttributes() throws {
         let reportExtension = NodeReportExtension(pid: 7)
         let unknown: [UInt8] = [0xFF, 0x7F, 3, 0, 0, 0, 1, 2, 3]
@@ -72,13 +55,6 @@ import VirtualIP
         for end in 0..<bytes.count {
             let truncated = try? NodeReportExtension(decoding: Array(bytes[..<end]))
             #expect(truncated != reportExtension)
-        }
-    }
-
-    /// The first release decodes every peer message as a migration message, and ignores those with an unknown version.
-    @Test func firstReleaseIgnoresExtension() {
-        #expect(throws: BinaryDecodingError.unknownVersion(0xF0)) {
-            try ConnectionMigrationMessage(decoding: NodeReportExtension(pid: 7).encoded())
         }
     }
 

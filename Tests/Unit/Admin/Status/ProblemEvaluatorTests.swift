@@ -175,7 +175,7 @@ import VirtualIP
             ClusterProblem("listener web", .outage, summary: "port 80 is taken", effect: "no answers", since: timestamp)
         )
         sources.lastReports[NodeID(1)]?.reportExtension = reportExtension
-        // The report in the released format carries the same text, for nodes that cannot read the extension.
+        // The report carries the same text.
         sources.lastReports[NodeID(1)]?.report.problems = ["port 80 is taken"]
         let problems = sources.currentProblems().all
         #expect(problems.map(\.summary) == ["gw1: port 80 is taken"] && problems.first?.since == timestamp)

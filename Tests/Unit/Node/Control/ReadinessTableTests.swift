@@ -133,13 +133,6 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
         #expect(try status().failover?.toleratedFailures == 0)
     }
 
-    @Test func anOlderGatewayIsNotFitterForMeasuringLess() throws {
-        try impair(gw1, gw2, with: NodeImpairment(.unusableCertificate))
-        #expect(decision(of: gw2) == .handOver(to: gw3))
-        node.peers[gw3]?.newestLevel = FeatureLevel.fourth.rawValue
-        #expect(decision(of: gw2) == .stay)
-    }
-
     @Test func readinessDiffersByAddress() throws {
         try impair(gw3, with: NodeImpairment(.unusableInterface, addresses: [IPAddress("192.0.2.11")!]))
         let entries = try #require(try status().readiness)

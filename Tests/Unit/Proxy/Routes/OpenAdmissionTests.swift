@@ -113,7 +113,6 @@ import VirtualIP
     private func gateway(_ configuration: GatewayConfiguration, pki: TestPKI? = nil) throws -> TestGateway {
         let gateway = try TestGateway(
             configuration, pki: pki, at: SocketAddress(ip: Self.virtualAddress, port: 0), acceptsHTTP2: true)
-        gateway.pool.admissions.adopt(.fifth)
         gateway.publish(configuration, consumers: consumers())
         try #require(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         return gateway
@@ -204,16 +203,6 @@ import VirtualIP
         }
         #expect(!gateway.pool.admissions.judge(damaged).ended.isEmpty)
         #expect(gateway.pool.admissions.judge(bytes.indices.map { Array(bytes[...$0]) }).ended.isEmpty)
-    }
-
-    @Test func tunnelsKeepTheReleasedFormatBelowLevelFive() throws {
-        let gateway = try gateway(configuration("auth: ['key']"))
-        gateway.pool.admissions.adopt(.fourth)
-        let client = try openWebSocket(gateway, "/app", Self.key)
-        let tunnels = try gateway.takeTunnel(at: Self.virtualAddress)
-        #expect(tunnels.map(\.origin.admission) == [[]])
-        gateway.pool.adoptTunnels(tunnels)
-        #expect(try client.exchange("after") == "after")
     }
 
     @Test(arguments: [Place.worker, .replacedProcess]) func verifiesATokenAgainForAChangedProvider(place: Place) throws

@@ -271,7 +271,6 @@ import Testing
         configuration.virtualAddresses = [address]
         configuration.upstreams[0].sourceAddress = .virtual
         let gateway = try TestGateway(configuration.withSignInRoutes, pki: nil, at: SocketAddress(ip: address, port: 0))
-        gateway.pool.admissions.adopt(.fifth)
         let clients = try ["anna", "bob"].map { name in
             let (cookie, client) = (try signIn(gateway, claims: ["sub": "\"\(name)\""]), try gateway.connect())
             try client.send(

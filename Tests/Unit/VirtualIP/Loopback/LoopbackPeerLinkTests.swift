@@ -9,12 +9,12 @@ import Waiting
 
 @Suite struct LoopbackPeerLinkTests {
     private func makeLink(
-        _ key: ReleaseNoticeSigningKey, watching peer: ReleaseNoticeSigningKey?, shares: Bool = true,
+        _ key: ReleaseNoticeSigningKey, watching peer: ReleaseNoticeSigningKey?,
         deliver: @escaping @Sendable (LoopbackPeerLink.Event) -> Void = { _ in }
     ) throws -> LoopbackPeerLink {
         let lease = LeaderLease(term: Term(4), validUntil: .distantFuture, claimableFrom: .zero)
         let cluster = LoopbackPeerLink.Cluster(
-            peers: peer.map { [NodeID(1): $0] } ?? [:], lease: lease, sharesSockets: shares)
+            peers: peer.map { [NodeID(1): $0] } ?? [:], lease: lease)
         return try LoopbackPeerLink(key: key, cluster: { cluster }, deliver: deliver)
     }
 

@@ -112,6 +112,5 @@ extension RateLimitCoordinator.ClusterSnapshot {
         self.init(
             role: role, voters: voters, connectedPeers: view.connected,
             openedConnections: view.openedConnections)
-        countsQuotas = view.state.level >= .fourth
     }
 }

@@ -48,8 +48,8 @@ package struct GCRAParameters: Equatable, Sendable {
 
     /// Returns the value to which the next charge is added.
     @inline(__always)
-    func start(from fullAt: Instant, at now: Instant, countsQuotas: Bool) -> Instant {
-        isQuota && countsQuotas ? count(until: fullAt, at: now).fullAt : max(fullAt, now, resetsAt)
+    func start(from fullAt: Instant, at now: Instant) -> Instant {
+        isQuota ? count(until: fullAt, at: now).fullAt : max(fullAt, now)
     }
 
     /// Returns the number of requests that remain in a bucket that will be full at `fullAt`.

@@ -5,8 +5,10 @@ import Posix
 ///
 /// A bucket stores one `Instant`. For a count, that is a value which no clock reaches: bit 62, the end of the period in
 /// the next six bits, and then one second for each request. The arithmetic of rates therefore applies to it unchanged.
-/// Below feature level 4, a quota's seconds are counted from the end of its period instead, as older nodes expect.
 /// A bucket holds less than a year, so a large quota has bit 63 instead, and 8 ms for each request.
+///
+/// A stored `rate-limits` file, or a node of 0.4.0 below feature level 4, may count a quota's seconds from the end of its
+/// period instead. The next request turns such a bucket into a count.
 struct QuotaCount: Equatable {
     /// The raw value is that of the two highest bits.
     enum Scale: UInt64 {

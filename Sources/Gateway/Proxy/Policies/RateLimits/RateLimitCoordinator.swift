@@ -77,9 +77,6 @@ package struct RateLimitCoordinator {
 
     package mutating func update(_ cluster: ClusterSnapshot, at now: Instant) {
         let hasNewConnection = ownership.cluster.openedConnections != cluster.openedConnections
-        if cluster.countsQuotas, !ownership.cluster.countsQuotas {
-            for index in 0..<RateLimitStore.shardCount { store.withShard(index) { $0.countsQuotas = true } }
-        }
         updateOwnership(at: now) { $0.update(cluster, at: now) }
         if hasNewConnection {
             nextSnapshotShard = 0
@@ -388,8 +385,6 @@ package struct RateLimitCoordinator {
         /// The number of connections to other nodes opened so far. An increase can mean that a node has restarted and
         /// needs a snapshot of all rate limit buckets.
         package var openedConnections: UInt64
-        /// Whether the feature level allows a `QuotaCount`.
-        package var countsQuotas: Bool = false
 
         package init(role: Role, voters: Int, connectedPeers: [NodeID], openedConnections: UInt64) {
             self.role = role

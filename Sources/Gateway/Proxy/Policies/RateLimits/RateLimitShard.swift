@@ -46,8 +46,6 @@ package struct RateLimitShard: ~Copyable, Sendable {
     private static let maxRefundedCounts: Int = 512
 
     private var table: RateLimitTable
-    /// Whether all nodes understand a `QuotaCount`.
-    package var countsQuotas: Bool = false
     private var mode = RateLimitQuotaMode.equalShare(of: 1)
     /// The rate limit keys with usage that has not been reported to the other nodes. It stays empty while each node
     /// enforces an equal share, because that usage is reported only when the mode ends.
@@ -103,7 +101,7 @@ package struct RateLimitShard: ~Copyable, Sendable {
         // Admit the request if the rate limit table has no free slot for its key: an untracked key has no recorded
         // usage.
         guard let entry = table.findOrInsert(key, at: now) else { return .admitted }
-        let start = settings.start(from: entry.pointee.fullAt, at: now, countsQuotas: countsQuotas)
+        let start = settings.start(from: entry.pointee.fullAt, at: now)
         let wait = settings.wait(forRequests: weight, until: start, at: now)
         // A full rate limit bucket always admits one request, even if this node's share of the burst is less than one
         // request.
@@ -307,7 +305,7 @@ package struct RateLimitShard: ~Copyable, Sendable {
         guard request.waitingRequests > 0, let entry = table.findOrInsert(request.key, at: now) else {
             return RateLimitQuotaResponse(key: request.key, lent: request.waitingRequests, retryAfter: .zero)
         }
-        var start = settings.start(from: entry.pointee.fullAt, at: now, countsQuotas: countsQuotas)
+        var start = settings.start(from: entry.pointee.fullAt, at: now)
         var lent = min(settings.remainingRequests(until: start, at: now), request.waitingRequests)
         // Rate limit quota that is lent for future requests is charged as of the end of the lease, or a full burst
         // could come on top of it. It is capped at an eighth of what the bucket holds, because other nodes cannot use

@@ -70,12 +70,11 @@ import Testing
     }
 
     /// Returns a leader without peers, and its limiter.
-    private func leader(countsQuotas: Bool = true, at time: WallTime = .now()) -> (RateLimitCoordinator, RateLimiter) {
+    private func leader(at time: WallTime = .now()) -> (RateLimitCoordinator, RateLimiter) {
         let limiter = RateLimiter()
         var coordinator = RateLimitCoordinator(limiter) { time }
-        var cluster = RateLimitCoordinator.ClusterSnapshot(
+        let cluster = RateLimitCoordinator.ClusterSnapshot(
             role: .owner, voters: 1, connectedPeers: [], openedConnections: 0)
-        cluster.countsQuotas = countsQuotas
         coordinator.update(cluster, at: Self.start)
         return (coordinator, limiter)
     }
@@ -86,9 +85,11 @@ import Testing
         }
     }
 
-    @Test func countsOfOlderNodesAreAdoptedAndThenIgnoreTheClock() throws {
-        let ((_, old), (_, new), time) = (leader(countsQuotas: false), leader(), WallTime.now())
-        #expect(admitted(old, of: 2, resetsIn: 5) == 2)
+    @Test func usageBeyondThePeriodsEndIsAdoptedAndThenIgnoresTheClock() throws {
+        let ((_, old), (_, new), time) = (leader(), leader(), WallTime.now())
+        // A stored file can state two requests as a bucket that is full two seconds after the period's end.
+        let refill = GCRAParameters(RateLimit.Rate(requests: 1, period: Self.hour * 5 + .seconds(2)))
+        #expect(acquire(old, refill, at: Self.start) == .admitted)
         RateLimitCheckpoint(of: old, outlasting: .zero, at: Self.start, time).restore(into: new, at: Self.start, time)
         #expect(admitted(new, of: 3, resetsIn: 5) == 1)
         #expect(admitted(new, of: 4, resetsIn: 4) == 1 && admitted(new, of: 5, resetsIn: 6) == 1)

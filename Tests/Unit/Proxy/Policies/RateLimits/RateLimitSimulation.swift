@@ -191,7 +191,6 @@ struct RateLimitSimulation {
         nodes[node].peers = others
         var cluster = RateLimitCoordinator.ClusterSnapshot(
             role: role, voters: 3, connectedPeers: others, openedConnections: nodes[node].openedConnections)
-        cluster.countsQuotas = true
         nodes[node].coordinator.update(cluster, at: now)
         nodes[node].hasWork = true
     }

@@ -78,7 +78,9 @@ package final class GatewayNode: Sendable {
         dataPlane.reportExtension.update { [hasPeerCache = proxy.peerCacheServer != nil] in
             ($0.isWitness, $0.timing) = (configuration.isWitness, configuration.timing.rawValue)
             $0.nodeFile = absolutePath(path)
-            $0.adoptsTLS = TLSRecordLayer.forThisMachine == .gwnode
+            // Version 0.4.0 would send keys unsealed to a node that adopts TLS without a public key.
+            $0.sessionKey = dataPlane.sessionKeyring.publicKey(at: .now())
+            $0.adoptsTLS = TLSRecordLayer.forThisMachine == .gwnode && $0.sessionKey != nil
             if hasPeerCache, !configuration.isWitness { $0.cacheSecret = cacheSecret }
         }
         let workers = try StartupError.wrap { [proxy] () throws(SystemError) in

@@ -33,14 +33,11 @@ private func checkRecords(_ bytes: [UInt8]) {
 }
 
 private func checkMove(_ chunk: TunnelOfferChunk) {
-    guard let (tunnels, sessions) = try? chunk.contents(),
-        let first = TunnelOfferChunk.split(move: 1, tunnels, sessions: sessions).first
+    guard let tunnels = try? chunk.contents().tunnels, let first = TunnelOfferChunk.split(move: 1, tunnels).first
     else { return }
     let moved = try? first.contents()
     check(moved?.tunnels == tunnels, "a move changes the tunnels")
-    check(moved?.sessions.mapValues(\.encoding) == sessions.mapValues(\.encoding), "a move changes the TLS sessions")
     checkRecords(ConnectionRebuildRecordBatch(ConnectionRebuildRecord.all(of: [], tunnels)).encoded())
-    for session in sessions.values { checkKeys(of: session) }
 }
 
 private func checkUpgrade(_ input: [UInt8], tunnelCount: Int) {

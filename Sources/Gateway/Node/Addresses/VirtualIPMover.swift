@@ -230,9 +230,10 @@ extension RaftNode<GatewayRaftApplication> {
         if status?.peers.first(where: { $0.id == node })?.usesPlaintext != false {
             return "their keys need TLS between the nodes; run `gwnode members secure`"
         }
-        if view.current?.lastReports[node]?.reportExtension.adoptsTLS == true { return nil }
+        let peer: NodeReportExtension? = view.current?.lastReports[node]?.reportExtension
+        if peer?.adoptsTLS == true, peer?.sessionKey != nil { return nil }
         return
-            "node \(node) cannot continue them; it runs an older version, or leaves records to libssl as in FIPS mode"
+            "node \(node) cannot continue them; it has just started, or leaves records to libssl as in FIPS mode"
     }
 }
 

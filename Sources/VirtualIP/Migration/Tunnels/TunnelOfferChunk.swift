@@ -2,7 +2,7 @@ import Posix
 
 /// A piece of the encoded tunnels of a planned move. The pieces precede the move's `ConnectionMigrationOffer`s, because
 /// a single busy tunnel can exceed the size of a message. The TLS sessions of tunnels and of other connections follow
-/// the tunnels, if there are any. Their keys come last, as `SealedSessionKeys`, unless the recipient is too old for that.
+/// the tunnels, if there are any. Their keys come last, as `SealedSessionKeys`.
 package struct TunnelOfferChunk: Equatable, Sendable {
     package static let maxBytes = 256 << 10
     /// The limit on all tunnels of a move, during whose transfer no client is served.
@@ -17,7 +17,8 @@ package struct TunnelOfferChunk: Equatable, Sendable {
 
     package typealias Sessions = [ConnectionRebuildRecord.Flow: MigratedTLSSession]
 
-    /// - Parameter publicKey: That of the recipient's `SessionKeyring`.
+    /// - Parameter publicKey: That of the recipient's `SessionKeyring`. Without a valid one, the sessions go without keys,
+    ///   and the recipient cannot continue them.
     package static func split(
         move: UInt64, _ tunnels: [TunnelImage], sessions: Sessions = [:], sealedFor publicKey: [UInt8]? = nil
     ) -> [TunnelOfferChunk] {
@@ -25,12 +26,10 @@ package struct TunnelOfferChunk: Equatable, Sendable {
         writer.write(list: tunnels)
         if !sessions.isEmpty {
             let sealed = publicKey.flatMap { SealedSessionKeys(sessions.values.map(\.keys), for: $0) }
-            if sealed == nil, publicKey != nil {
-                Log.warning("vip: only the nodes' TLS protects the keys of this move, because X25519 has failed")
-            }
+            if sealed == nil { Log.warning("vip: the keys of this move's TLS connections cannot be encrypted") }
             writer.write(list: sessions) { writer, entry in
                 var session = entry.value
-                if sealed != nil { session.keys = MigratedTLSSession.Keys([]) }
+                session.keys = MigratedTLSSession.Keys([])
                 writer.write(entry.key)
                 writer.write(session)
             }
@@ -59,12 +58,11 @@ package struct TunnelOfferChunk: Equatable, Sendable {
             reader throws(BinaryDecodingError) in
             (try reader.read(ConnectionRebuildRecord.Flow.self), try reader.read(MigratedTLSSession.self))
         }
-        if case let offset = reader.offset, offset < bytes.count {
-            guard let keys = try reader.read(SealedSessionKeys.self).open(sessions.count, with: keyring) else {
-                throw .invalid(label: "sealed TLS keys", offset: offset)
-            }
-            for index in sessions.indices { sessions[index].1.keys = keys[index] }
+        let offset: Int = reader.offset
+        guard let keys = try reader.read(SealedSessionKeys.self).open(sessions.count, with: keyring) else {
+            throw .invalid(label: "sealed TLS keys", offset: offset)
         }
+        for index in sessions.indices { sessions[index].1.keys = keys[index] }
         try reader.finish()
         return (tunnels, Dictionary(sessions) { first, _ in first })
     }

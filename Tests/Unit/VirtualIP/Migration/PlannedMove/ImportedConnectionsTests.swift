@@ -50,7 +50,7 @@ struct ImportedConnectionsTests {
     @Test(arguments: [false, true]) mutating func withdrawalIsConfirmedUnlessASessionHasContinued(arrives: Bool) throws
     {
         let session = MigratedTLSSession(.init([1]), plaintext: [2], unsent: [3])
-        let sessions = try TunnelOfferChunk.split(move: 7, [], sessions: [image.flow: session])[0].contents().sessions
+        let sessions = [image.flow: session]
         imported.replace(of: 7, by: NodeID(1)) { $0.continuing(sessions) }
         if arrives {
             let restored = imported.take(for: [pair.address.ip], at: offeredAt).timely

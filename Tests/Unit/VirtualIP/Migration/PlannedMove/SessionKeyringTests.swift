@@ -18,15 +18,20 @@ import VirtualIP
             move: 7, [], sessions: Dictionary(uniqueKeysWithValues: sessions), sealedFor: publicKey)[0]
     }
 
-    @Test(arguments: [true, false])
-    func eachSessionGetsItsKeysBack(isSealed: Bool) throws {
-        let chunk = chunk(sealedFor: isSealed ? keyring.publicKey(at: start) : nil)
+    @Test func eachSessionGetsItsKeysBack() throws {
+        let chunk = chunk(sealedFor: keyring.publicKey(at: start))
         let sessions = try chunk.contents(openingWith: keyring).sessions
         for number in UInt8(1)...5 {
-            #expect(chunk.bytes.contains(secret(number)) != isSealed)
+            #expect(!chunk.bytes.contains(secret(number)))
             #expect(sessions[flow(number)]?.keys.take { $0 } == secret(number))
             #expect(sessions[flow(number)]?.plaintext == [number])
         }
+    }
+
+    @Test func keysNeverTravelUnsealed() {
+        let chunk = chunk(sealedFor: nil)
+        #expect((1...5).allSatisfy { !chunk.bytes.contains(secret($0)) })
+        #expect(throws: BinaryDecodingError.self) { try chunk.contents(openingWith: keyring) }
     }
 
     @Test func aMessageIsUselessAfterTwoRotations() throws {

@@ -189,7 +189,7 @@ struct RateLimitSimulation {
         let others = connected.filter { $0 != node }.map { NodeID(UInt64($0 + 1)) }
         nodes[node].openedConnections += UInt64(others.count { !nodes[node].peers.contains($0) })
         nodes[node].peers = others
-        var cluster = RateLimitCoordinator.ClusterSnapshot(
+        let cluster = RateLimitCoordinator.ClusterSnapshot(
             role: role, voters: 3, connectedPeers: others, openedConnections: nodes[node].openedConnections)
         nodes[node].coordinator.update(cluster, at: now)
         nodes[node].hasWork = true

@@ -119,7 +119,7 @@ function sidebar(current) {
 /** Returns the cluster's health as a text and a tone. What was last known may be out of date, so it is not shown. */
 function health() {
     if (!state.isConnected) return ["health unknown", "bad"];
-    const problems = state.status.problems ?? [];
+    const problems = state.status.problems;
     if (!problems.length) return ["healthy", "good"];
     if (problems.every(({ severity }) => severity === "warning"))
         return [`healthy, ${counted(problems.length, "warning")}`, "warn"];
@@ -129,7 +129,7 @@ function health() {
 function verdict() {
     if (!state.status) return null;
     const [text, tone] = health();
-    const worst = state.isConnected && currentPage() !== overviewPage && state.status.problems?.[0];
+    const worst = state.isConnected && currentPage() !== overviewPage && state.status.problems[0];
     return h(
         "p.verdict",
         h("a.tag", { class: tone, href: linkTo("overview"), "aria-live": "polite" }, text),

@@ -31,7 +31,7 @@ struct AddressHoldCommand: Command {
         }
         let name = printable(node.name)
         guard isDone else {
-            let reasons = (status.problems ?? []).filter {
+            let reasons = status.problems.filter {
                 $0.hasSubject(startingWith: "\(node.name) without a quorum")
             }
             throw CommandError(

@@ -23,16 +23,16 @@ struct CertificatesListCommand: Command {
         var rows: [[String]] = document.certificates.map { stored in
             [stored.name, stored.expiresAt, stored.author, stored.hosts.joined(separator: ", ")]
         }
-        for managed in document.acme ?? [] {
+        for managed in document.acme {
             rows.append([
                 managed.name, managed.expiresAt ?? "not issued yet", "ACME", managed.hosts.joined(separator: ", "),
             ])
         }
         var servedHosts: [String: Set<String>] = [:]
-        for host in document.hosts ?? [] where host.covered {
+        for host in document.hosts where host.covered {
             for certificate in host.certificates { servedHosts[certificate.name, default: []].insert(host.host) }
         }
-        for file in document.files ?? [] {
+        for file in document.files {
             rows.append([
                 file.path, file.expiresAt, "file", servedHosts[file.path]?.sorted().joined(separator: ", ") ?? "-",
             ])
@@ -41,7 +41,7 @@ struct CertificatesListCommand: Command {
     }
 
     private static func hosts(_ document: StoredCertificatesDocument) -> String {
-        let rows: [[String]] = (document.hosts ?? []).map { host in
+        let rows: [[String]] = document.hosts.map { host in
             let labels: [String] = host.certificates.map {
                 CertificateSelection.Entry.label($0.name, source: $0.source)
             }
@@ -53,7 +53,7 @@ struct CertificatesListCommand: Command {
     }
 
     private static func failures(_ document: StoredCertificatesDocument) -> String {
-        (document.acme ?? []).compactMap(\.failure).map { $0 + "\n" }.joined()
+        document.acme.compactMap(\.failure).map { $0 + "\n" }.joined()
     }
 }
 

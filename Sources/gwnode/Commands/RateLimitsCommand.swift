@@ -39,7 +39,7 @@ struct RateLimitsCommand: Command {
 
     func run() throws(CommandError) {
         guard showsQuotas else {
-            let keys = try options.get(LiveDocument.self, at: "/v1/live").limits ?? []
+            let keys = try options.get(LiveDocument.self, at: "/v1/live").limits
             return options.format.write(keys, or: text(keys))
         }
         let client = try options.access.makeClient()

@@ -6,10 +6,10 @@ enum ReadinessFormatter {
     private static let maxListedAddresses: Int = 2
 
     static func lines(_ status: StatusDocument, coloured: Bool) -> [String] {
-        guard let rows = status.readiness else { return [] }
+        if status.readiness.isEmpty { return [] }
         var table: TextTable = TextTable(columns: [.left, .left, .left, .left, .left])
         table.add(["NODE", "ADDRESSES", "READY", "PORTS", "CONDITIONS"].map { .init($0, .heading) })
-        for row in rows {
+        for row in status.readiness {
             guard let node = status.nodes.first(where: { $0.id == row.node }) else { continue }
             table.add([
                 .init(node.name), .init(list(row.addresses)), .init(row.ready ? "yes" : "no", row.ready ? .good : .bad),

@@ -97,7 +97,7 @@ package enum TopScreenFormatter {
     }
 
     private static func routes(_ live: LiveDocument) -> Section {
-        let rows = (live.routes ?? []).map { route -> [Cell] in
+        let rows = live.routes.map { route -> [Cell] in
             [Cell(route.name)] + cells(route.requestsPerSecond, route.clientErrorsPerSecond, route.errorsPerSecond)
                 + [Cell(milliseconds(route.meanMilliseconds))]
         }
@@ -147,7 +147,7 @@ package enum TopScreenFormatter {
     }
 
     private static func limits(_ live: LiveDocument) -> Section {
-        let rows = (live.limits ?? []).map { key -> [Cell] in
+        let rows = live.limits.map { key -> [Cell] in
             [
                 Cell(key.limit), Cell(key.subject), number(Double(key.requestsPerMinute)),
                 number(Double(key.refusedPerMinute), isBad: true),

@@ -35,7 +35,7 @@ const nodesPage = {
                 found.map(node => nodeCard(node, nodeDetails(node))),
             ),
             card(anycast ? "Anycast addresses" : "Virtual addresses", null, addressTable()),
-            state.status.readiness && card("Readiness", null, readinessTable()),
+            card("Readiness", null, readinessTable()),
         ];
     },
 };

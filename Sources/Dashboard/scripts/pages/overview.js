@@ -26,7 +26,7 @@ const overviewPage = {
 const severityTones = { outage: "bad", degraded: "warn", warning: "warn" };
 
 function problemList() {
-    const problems = state.status.problems ?? [];
+    const problems = state.status.problems;
     const view = pageState("Problems");
     if (!problems.length) return null;
     const shown = view.showsAll ? problems : problems.slice(0, 4);

@@ -17,7 +17,7 @@ extension AdminHandler {
                 routes = (part.flatMap { files[$0]?.loaded.value } ?? files.merged).routes
             }
             let requests = Dictionary(services.metrics().routes.map { ($0.label, $0.stats.requestCount) }) { $1 }
-            let traffic = Dictionary((services.live().live.routes ?? []).map { ($0.name, $0) }) { $1 }
+            let traffic = Dictionary(services.live().live.routes.map { ($0.name, $0) }) { $1 }
             let entries = routes.map { RoutesDocument.Entry($0, requests: requests, traffic: traffic) }
             return .json(RoutesDocument(revision: state.revision.number, routes: entries))
         }

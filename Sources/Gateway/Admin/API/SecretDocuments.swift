@@ -78,12 +78,12 @@ package struct StoredCertificatesDocument: Codable, Sendable {
 
     /// The certificates from `gwnode certificates add`.
     package var certificates: [Entry]
-    /// The certificate and CA files that the responding node has loaded, sorted by path. Older versions omit this key.
-    package var files: [File]?
-    /// The certificates that the cluster orders by ACME. Older versions omit this key.
-    package var acme: [Managed]?
-    /// The certificates that the responding node presents for each host. Older versions omit this key.
-    package var hosts: [Host]?
+    /// The certificate and CA files that the responding node has loaded, sorted by path.
+    package var files: [File]
+    /// The certificates that the cluster orders by ACME.
+    package var acme: [Managed]
+    /// The certificates that the responding node presents for each host.
+    package var hosts: [Host]
 
     /// - Parameter loaded: The certificates that the node has loaded. Stored ones are called `certificate NAME`.
     init(

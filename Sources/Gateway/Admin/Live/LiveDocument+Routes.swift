@@ -11,12 +11,12 @@ extension LiveDocument {
         package var errorsPerSecond: Double
         /// The mean time from the request head to the last byte of the response.
         package var meanMilliseconds: Double
-        /// The rate of 4xx responses. Older versions omit this key.
-        package var clientErrorsPerSecond: Double?
+        /// The rate of 4xx responses.
+        package var clientErrorsPerSecond: Double
 
         package init(
             name: String, requestsPerSecond: Double, errorsPerSecond: Double, meanMilliseconds: Double,
-            clientErrorsPerSecond: Double? = nil
+            clientErrorsPerSecond: Double
         ) {
             self.clientErrorsPerSecond = clientErrorsPerSecond
             self.name = name

@@ -16,7 +16,7 @@ package struct LiveDocument: Codable, Sendable {
         @NullIfAbsent package var p50Milliseconds: Double?
         @NullIfAbsent package var p90Milliseconds: Double?
         @NullIfAbsent package var p99Milliseconds: Double?
-        /// The rate of 4xx responses. Absent for an upstream that has none, and in older versions.
+        /// The rate of 4xx responses. Absent for an upstream that has none.
         package var clientErrorsPerSecond: Double?
         /// The rate of requests that the gateway refused itself. Absent for upstreams.
         package var refusedPerSecond: Double?
@@ -55,10 +55,10 @@ package struct LiveDocument: Codable, Sendable {
     package var nodes: [Node]
     /// The rates of each upstream, summed over all nodes, in configuration order.
     package var upstreams: [Upstream]
-    /// The busiest routes, summed over all nodes. Older versions omit this key.
-    package var routes: [Route]?
-    /// The rate limit keys that are close to their limit or have exceeded it. Older versions omit this key.
-    package var limits: [LimitedKey]?
+    /// The busiest routes, summed over all nodes.
+    package var routes: [Route]
+    /// The rate limit keys that are close to their limit or have exceeded it.
+    package var limits: [LimitedKey]
     /// The commonest status codes. This key and the following ones are absent if they would be empty.
     package var statuses: [Status]?
     package var reasons: [Reason]?
@@ -159,8 +159,8 @@ extension LiveDocument.Rates {
         let sum = nodes.map(\.breakdown.responses).reduce(TrafficBreakdown.Requests(), +)
         clientErrorsPerSecond = sum.clientErrors.perSecond
         refusedPerSecond = sum.refused.perSecond
-        // An older node reports no responses, so its requests stand in for them. A node's two reports may also be from
-        // different seconds, and no share may exceed the whole.
+        // A node's two reports may be from different seconds. Its requests then stand in for missing responses, and no
+        // share may exceed the whole.
         let responses = nodes.reduce(0.0) { total, node in
             let reported = node.breakdown.responses.all.perSecond
             return total + (reported > 0 ? reported : Double(node.sample.requests) / node.sample.span.seconds)

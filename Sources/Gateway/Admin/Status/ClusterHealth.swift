@@ -15,22 +15,13 @@ package struct ClusterHealth: Sendable {
     package var omittedProblems: Int?
 
     package init(_ status: StatusDocument) {
-        // Older versions do not list problems in their status, so derive them here.
-        problems = status.problems ?? ClusterProblemEvaluator.sortedProblems(status).map(ProblemDocument.init)
+        problems = status.problems
         omittedProblems = status.omittedProblems
         let hasOnlyWarnings = problems.allSatisfy { $0.severity == ClusterProblem.Severity.warning.name }
         condition = !status.quorum ? .noQuorum : hasOnlyWarnings ? .healthy : .degraded
     }
 
     package var line: String { problems.isEmpty ? "healthy" : problems.map(\.what).joined(separator: "; ") }
-}
-
-extension ClusterProblemEvaluator {
-    fileprivate static func sortedProblems(_ status: StatusDocument) -> [ClusterProblem] {
-        var list = ClusterProblemList()
-        for problem in problems(of: status, at: .now()) { list.record(problem) }
-        return list.all
-    }
 }
 
 /// The response body of `GET /v1/health`.

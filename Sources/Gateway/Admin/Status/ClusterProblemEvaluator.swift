@@ -283,7 +283,7 @@ package enum ClusterProblemEvaluator {
     /// Returns a problem for each upstream without a usable backend. Upstreams that no route uses are skipped because
     /// they affect no clients.
     @Sendable private static func unavailableUpstreams(_ status: StatusDocument) -> [Finding] {
-        let needed = status.upstreams.filter { $0.routed != false && !$0.isScaledToZero }
+        let needed = status.upstreams.filter { $0.routed && !$0.isScaledToZero }
         return needed.filter { !$0.backends.contains(where: \.isUsable) }.map { upstream in
             let idle = upstream.backends.first { $0.healthy && !$0.isUsable }
             let reasons = upstream.backends.map { backend in
@@ -328,7 +328,7 @@ package enum ClusterProblemEvaluator {
     }
 
     @Sendable private static func upstreamsWithoutSelection(_ status: StatusDocument) -> [Finding] {
-        status.upstreams.filter { $0.routed != false && $0.lacksSelection }.map { upstream in
+        status.upstreams.filter { $0.routed && $0.lacksSelection }.map { upstream in
             Finding(
                 subject: "upstream \(upstream.name)", severity: .outage,
                 summary: "upstream \(upstream.name) has no selected backend: "
@@ -356,7 +356,7 @@ package enum ClusterProblemEvaluator {
         return status.upstreams.compactMap { upstream in
             let down = upstream.downBackends
             let usable = upstream.backends.count(where: \.isUsable)
-            guard !down.isEmpty, usable > 0 || upstream.routed == false && !needed.contains(upstream.name) else {
+            guard !down.isEmpty, usable > 0 || !upstream.routed && !needed.contains(upstream.name) else {
                 return nil
             }
             let reasons = down.map { "\($0.address) is down (\($0.reason))" }

@@ -22,12 +22,11 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     package var virtualAddresses: [VirtualAddress]
     package var nodes: [Node]
     package var upstreams: [Upstream]
-    /// The cluster's problems, most severe first. Older versions omit this key.
-    package var problems: [ProblemDocument]?
+    /// The cluster's problems, most severe first.
+    package var problems: [ProblemDocument] = []
     /// The number of problems that did not fit into `problems`. Absent if all did.
     package var omittedProblems: Int?
-    /// The cluster's feature level, which determines the formats that all members can read. Older versions omit this
-    /// key.
+    /// The cluster's feature level, which determines the formats that all members can read.
     package var featureLevel: Int?
     /// The members whose versions are too old for the cluster to raise its feature level, each with the reason. Absent
     /// if there are none.
@@ -40,14 +39,13 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     package var anycast: Bool?
     /// The listeners with `forwardTo`. Absent if there are none.
     package var tcpListeners: [TCPListener]?
-    /// Older versions omit this key.
+    /// It is derived from the rest of the document, and therefore set last.
     package var failover: Failover?
-    /// Absent while the leader's lease is short, and for older versions.
+    /// Absent while the leader's lease is short.
     package var longLease: LongLeaseStatus?
     /// The certificates and revocation lists of which the nodes have different versions. Absent if there are none.
     package var differingFiles: [DifferingFile]?
-    /// Older versions omit this key.
-    package var readiness: [Readiness]?
+    package var readiness: [Readiness] = []
 
     package struct Certificate: Codable, Equatable, Sendable {
         package var name: String
@@ -126,15 +124,15 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         @NullIfAbsent package var version: String?
         /// The highest feature level that the node's version supports. Absent while unknown.
         package var featureLevel: Int?
-        /// False if the node's virtual address provider is `none`. Absent while unknown, and for older versions.
+        /// False if the node's virtual address provider is `none`. Absent while unknown.
         package var canHoldAddresses: Bool?
         /// True if the node only votes and serves no clients. Absent otherwise.
         package var witness: Bool?
         /// The time since which the node has held virtual addresses without a quorum. Absent unless it does.
         package var holdsAloneSince: String?
-        /// Absent if the node is unreachable, runs an older version, or has a provider without forwarding.
+        /// Absent if the node is unreachable or has a provider without forwarding.
         package var forwarding: Forwarding?
-        /// Absent unless the node is drained and reachable. Older versions omit this key.
+        /// Absent unless the node is drained and reachable.
         package var drain: Drain?
         /// Why the node could not serve all clients if it held the virtual addresses. Absent if it could, or if
         /// all gateways fail the same few requests.
@@ -147,18 +145,18 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var clientPorts: String?
         /// Why the node would not hold the virtual addresses without a quorum, despite `withoutQuorum`. Absent otherwise.
         package var cannotHoldAlone: String?
-        /// The `timing` in the node's file. Absent if the node is unreachable or runs an older version.
+        /// The `timing` in the node's file. Absent if the node is unreachable.
         package var timing: String?
         /// How far the node's clock is ahead of the responding node's. Absent if they are within 10 s of each other.
         package var clockOffsetSeconds: Int?
         /// The IDs of the members that the node has not heard for several seconds. Absent if the node is unreachable,
-        /// has just started or runs an older version.
+        /// has just started.
         package var cannotReach: [UInt64]?
         /// The command that helps if the node is refused, or cut off from the responding node alone. Absent otherwise.
         package var remedy: String?
-        /// Absent if the node is unreachable or runs an older version.
+        /// Absent if the node is unreachable.
         package var load: NodeLoad?
-        /// The path of the node file, as last reported. Absent while unknown, and for older versions.
+        /// The path of the node file, as last reported. Absent while unknown.
         package var nodeFile: String?
         /// The leadership transfers that the node has given up since its start. Absent if there are none.
         package var failedTransfers: UInt64?
@@ -174,8 +172,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var queue: Queue?
         /// The autoscaling status. Absent if the upstream has no scaling policy.
         package var scaling: Scaling?
-        /// Whether any route uses this upstream. Older versions omit this key.
-        package var routed: Bool?
+        /// Whether any route uses this upstream.
+        package var routed: Bool
         /// True if only splits use this upstream, all with the weight 0. Absent otherwise.
         package var zeroWeight: Bool?
         /// The DNS names among the upstream's backends. Absent if there are none.

@@ -179,7 +179,7 @@ import VirtualIP
         sources.lastReports[NodeID(1)]?.report.problems = ["port 80 is taken"]
         let problems = sources.currentProblems().all
         #expect(problems.map(\.summary) == ["gw1: port 80 is taken"] && problems.first?.since == timestamp)
-        #expect(sources.document().problems?.first?.severity == "outage")
+        #expect(sources.document().problems.first?.severity == "outage")
         sources.connected = [NodeID(3)]
         let remaining = sources.currentProblems().all.map(\.subject)
         #expect(remaining.contains("node gw1") && !remaining.contains("gw1 listener web"), "a dead node says nothing")
@@ -225,7 +225,7 @@ import VirtualIP
         disable([Self.first, Self.second], &sources)
         #expect(sources.currentProblems().all.map(\.severity) == [.outage, .degraded])
         (sources.hasQuorum, sources.connected, sources.localReport.heldAddresses) = (false, [], [])
-        #expect(sources.document().problems?.first?.subject == "quorum")
+        #expect(sources.document().problems.first?.subject == "quorum")
     }
 
     @Test(arguments: [false, true]) func onlyALastingLossOfTheQuorumSuggestsANewCluster(hasLasted: Bool) throws {

@@ -13,7 +13,7 @@ import Testing
     /// Compares the complete document, so that a change to any key fails the test.
     @Test func jsonKeysAreStable() throws {
         var document = Sample.sources().document()
-        for index in document.problems!.indices { document.problems![index].since = "2026-11-22T13:07:05.123Z" }
+        for index in document.problems.indices { document.problems[index].since = "2026-11-22T13:07:05.123Z" }
         let text = String(decoding: AdminResponse.json(document).body, as: UTF8.self)
         let expected = """
             {

@@ -135,7 +135,7 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
 
     @Test func readinessDiffersByAddress() throws {
         try impair(gw3, with: NodeImpairment(.unusableInterface, addresses: [IPAddress("192.0.2.11")!]))
-        let entries = try #require(try status().readiness)
+        let entries = try status().readiness
         #expect(entries.map(\.ready) == [true, true, true, false])
         #expect(entries.map(\.addresses) == [nil, nil, ["192.0.2.10"], ["192.0.2.11"]])
     }

@@ -101,7 +101,7 @@ import gwnode
         let availability = ClusterAvailability(status)
         #expect(availability.failover().summary == "gw2, gw3 cannot reach each other")
         #expect(availability.singlePointsOfFailure.map(\.name) == ["gw1"])
-        #expect(ClusterHealth(status).problems.contains { $0.subject == "link from gw2 to gw3" })
+        #expect(status.evaluated.problems.contains { $0.subject == "link from gw2 to gw3" })
     }
 
     @Test func nodeOnThisMachineIsStartedWithItsOwnFile() throws {
@@ -121,13 +121,13 @@ import gwnode
         var status = try status("vvd")
         status.nodes[2].remedy = "gwnode join-tokens create"
         #expect(ClusterAvailability(status).failover().command == "gwnode join-tokens create")
-        #expect(!ClusterHealth(status).problems.contains { $0.command?.contains("systemctl") == true })
+        #expect(!status.evaluated.problems.contains { $0.command?.contains("systemctl") == true })
     }
 
     @Test func lostQuorumIsNoOutageWhileTheAddressIsHeld() throws {
         var status = try status("vvd")
         status.quorum = false
-        #expect(ClusterHealth(status).problems.first { $0.subject == "quorum" }?.effect == "changes are refused")
+        #expect(status.evaluated.problems.first { $0.subject == "quorum" }?.effect == "changes are refused")
     }
 
     @Test func queuedDemotionCounts() throws {
@@ -151,7 +151,7 @@ import gwnode
 
     @Test func votersWithoutFailoverAreAWarning() throws {
         func command(_ nodes: String, holds: Bool = false) throws -> String? {
-            ClusterHealth(try status(nodes, holds: holds)).problems.first { $0.subject == "failover" }.map {
+            try status(nodes, holds: holds).evaluated.problems.first { $0.subject == "failover" }.map {
                 $0.command ?? ""
             }
         }
@@ -161,10 +161,10 @@ import gwnode
     }
 
     @Test func joinPromisesFailoverOnlyIfItWorks() throws {
-        let readiness = try #require(FailoverReadiness(try status("vr", holds: true), of: NodeID(2)))
+        let readiness = try #require(FailoverReadiness(try status("vr", holds: true).evaluated, of: NodeID(2)))
         #expect(readiness.description.hasPrefix("Failover does not work yet: gw2 cannot hold addresses"))
-        #expect(FailoverReadiness(try status("vvl"), of: NodeID(3))?.mayImprove == true)
-        #expect(FailoverReadiness(try status("vl"), of: NodeID(2))?.mayImprove == false)
+        #expect(FailoverReadiness(try status("vvl").evaluated, of: NodeID(3))?.mayImprove == true)
+        #expect(FailoverReadiness(try status("vl").evaluated, of: NodeID(2))?.mayImprove == false)
     }
 
     @Test(
@@ -175,13 +175,13 @@ import gwnode
         for index in 0..<3 {
             (status.nodes[index].timing, status.nodes[index].clockOffsetSeconds) = ("lan", offsets[index])
         }
-        #expect(ClusterHealth(status).problems.map(\.what) == ["the clock of \(expected) the cluster's"])
+        #expect(status.evaluated.problems.map(\.what) == ["the clock of \(expected) the cluster's"])
     }
 
     @Test func neitherOfTwoClocksIsBlamed() throws {
         var status = try status("vv", holds: true)
         (status.nodes[0].timing, status.nodes[1].clockOffsetSeconds) = ("lan", -1200)
-        #expect(ClusterHealth(status).problems.map(\.what) == ["the clocks of gw1 and gw2 differ by 20 minutes"])
+        #expect(status.evaluated.problems.map(\.what) == ["the clocks of gw1 and gw2 differ by 20 minutes"])
     }
 
     @Test func mixedTimingAndFailedScalingAreProblems() throws {
@@ -191,7 +191,7 @@ import gwnode
             #"{"minimum":3,"maximum":5,"desired":3,"decision":1,"decidedAt":null,"hook":"exit 1","hookFailed":true}"#
         status.upstreams[0].scaling = try JSONDecoder().decode(StatusDocument.Scaling.self, from: Data(scaling.utf8))
         #expect(
-            ClusterHealth(status).problems.map(\.what) == [
+            status.evaluated.problems.map(\.what) == [
                 "the scaling hook has failed for upstream app: exit 1",
                 "the nodes differ in their timing: gw1 has lan, gw2 has wan",
             ])

@@ -72,7 +72,7 @@ import gwnode
             var status = try SampleStatus.healthy()
             status.nodes[0].guard = GuardPIDAndVersion(pid: 4711, version: version)
             status.upstreams[0].sourceAddress = sourceAddress
-            return withProblems(status).problems?.filter { $0.what.contains("tunnels") }.map(\.severity)
+            return withProblems(status).problems.filter { $0.what.contains("tunnels") }.map(\.severity)
         }
         #expect(try severities("0.1.0", "virtual") == ["warning"])
         #expect(try severities("0.1.0", nil) == [])
@@ -125,14 +125,13 @@ import gwnode
 
 @Suite struct ClusterHealthTests {
     @Test func healthyClusterSucceeds() throws {
-        let health = ClusterHealth(try SampleStatus.healthy())
+        let health = ClusterHealth(try SampleStatus.healthy().evaluated)
         #expect(health.exitCode == .success && health.line == "healthy")
     }
 
-    /// A node of an earlier release reports no problems, so the CLI evaluates them itself.
     @Test func eachProblemDegradesHealth() throws {
-        #expect(ClusterHealth(try SampleStatus.degraded()).problems.count == 2)
-        #expect(ClusterHealth(try SampleStatus.degraded()).exitCode == .failure)
+        #expect(ClusterHealth(try SampleStatus.degraded().evaluated).problems.count == 2)
+        #expect(ClusterHealth(try SampleStatus.degraded().evaluated).exitCode == .failure)
     }
 
     @Test func usesProblemsReportedByNode() throws {
@@ -152,6 +151,6 @@ import gwnode
         var status = try SampleStatus.degraded()
         status.quorum = false
         #expect(ClusterHealth(status).exitCode == .noQuorum)
-        #expect(ClusterHealth(status).line.hasPrefix("no quorum: cannot reach gw3"))
+        #expect(ClusterHealth(status.evaluated).line.hasPrefix("no quorum: cannot reach gw3"))
     }
 }

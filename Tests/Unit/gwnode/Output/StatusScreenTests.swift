@@ -5,7 +5,6 @@ import gwnode
 @Suite struct StatusScreenTests {
     @Test func countsHealthyBackendsAndListsTheOthers() throws {
         var status = try SampleStatus.healthy()
-        status.problems = []
         status.upstreams[0].backends[0].mode = "draining"
         let expected = """
             cluster demo: leader gw1, term 3, quorum, configuration 4
@@ -46,7 +45,7 @@ import gwnode
 
     private func crowded() throws -> StatusDocument {
         var status = try SampleStatus.degraded()
-        var problem = try #require(ClusterHealth(status).problems.first)
+        var problem = try #require(status.evaluated.problems.first)
         problem.what = String(repeating: "long ", count: 30)
         status.problems = Array(repeating: problem, count: 32)
         status.omittedProblems = 8

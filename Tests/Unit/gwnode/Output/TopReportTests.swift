@@ -18,7 +18,7 @@ import gwnode
             """
         }
         let text = """
-            {"at":"2026-11-22T13:07:05.123Z","total":\(rates(1234.6, errors: 2)),
+            {"at":"2026-11-22T13:07:05.123Z","total":\(rates(1234.6, errors: 2)),"routes":[],"limits":[],
              "nodes":[\(node(1, known: true, "{\"name\":\"app\",\"rates\":\(rates(600))}")),\(node(2, known: false, ""))],
              "upstreams":[{"name":"app","rates":\(rates(12.34, p99: "2500"))},
                           {"name":"idle","rates":\(rates(0, p99: "null"))}]}

@@ -191,8 +191,8 @@ import VirtualIP
         sources.localExtension.problems.record(problem)
         sources.lastReports[NodeID(1)]?.reportExtension.problems.record(problem)
         let problems = sources.document().problems
-        #expect(problems?.map(\.what) == ["gw1, gw2: cannot use part shop"])
-        #expect(problems?.first?.subjects == ["gw1 part shop", "gw2 part shop"])
+        #expect(problems.map(\.what) == ["gw1, gw2: cannot use part shop"])
+        #expect(problems.first?.subjects == ["gw1 part shop", "gw2 part shop"])
     }
 
     @Test func aDeadMachineIsOneProblemInAllItsUpstreams() {

@@ -57,15 +57,6 @@ extension ClusterStateView {
         return reports
     }
 
-    /// Returns the highest feature level that no member is known to lack. Messages that no node stores may use it, because
-    /// they do not prevent a downgrade.
-    func levelOfMembers() -> FeatureLevel {
-        raft.membership.allMembers.reduce(FeatureLevel.newest) { level, member in
-            guard let last = lastReports[member] else { return connected.contains(member) ? state.level : level }
-            return min(level, max(state.level, FeatureLevel(rawValue: last.reportExtension.newestLevel) ?? .newest))
-        }
-    }
-
     /// Returns the peers that are connected and have sent a status report recently.
     func reachable(at now: Instant) -> [NodeID] {
         connected.filter { id in lastReports[id].map { now - $0.at < ClusterStatusInputs.reportTimeout } ?? false }

@@ -75,7 +75,7 @@ package final class GatewayNode: Sendable {
         proxy.peerCacheServer = try? TLSServerContext(cacheSecret)
         let dataPlane = DataPlaneState(
             roundRobinOffset: Int(configuration.node.id.number) - 1, workers: proxy.workers)
-        dataPlane.reportExtension.update { [hasPeerCache = proxy.peerCacheServer != nil] in
+        dataPlane.vitals.update { [hasPeerCache = proxy.peerCacheServer != nil] in
             ($0.isWitness, $0.timing) = (configuration.isWitness, configuration.timing.rawValue)
             $0.nodeFile = absolutePath(path)
             // Version 0.4.0 would send keys unsealed to a node that adopts TLS without a public key.
@@ -97,7 +97,7 @@ package final class GatewayNode: Sendable {
         }
         let raft = try Self.makeRaft(configuration, hosts, inheriting: inherited?.raft)
         workers.tokenKeys.joinCluster { message, node in raft.send(peerMessage: message, to: node) }
-        let addressProblems = VirtualIPProblemReporter(node: configuration.node.name, dataPlane.reportExtension)
+        let addressProblems = VirtualIPProblemReporter(node: configuration.node.name, dataPlane.vitals)
         let noticeKey = ReleaseNoticeSigningKey.random()
         let datagrams = try StartupError.wrap { () throws(SystemError) in try ReleaseNoticeSocket() }
         let loopbackLink = try VirtualAddressSetup.makeLoopbackLink(configuration, key: noticeKey, view, raft)
@@ -114,7 +114,7 @@ package final class GatewayNode: Sendable {
                 anycast: (virtualIP as? GuardVirtualIPController)?.anycast ?? .off, isUpgrade: inherited != nil))
         nonisolated(unsafe) let loneHolder = try StartupError.wrap { () throws(SystemError) in
             try LoneHolderDriver(
-                configuration, ownership, virtualIP, dataPlane.reportExtension, wake: { raft.perform { _ in } },
+                configuration, ownership, virtualIP, dataPlane.vitals, wake: { raft.perform { _ in } },
                 onControlThread: { events.post(.perform($0)) })
         }
         let migration = try migrationSetup.makeMigration(
@@ -123,7 +123,7 @@ package final class GatewayNode: Sendable {
         let mover = try StartupError.wrap { () throws(SystemError) in
             try VirtualIPMover(
                 configuration, ownership, raft: raft, workers: workers, view: view, migration: migration,
-                forwarder: forwarder, reportExtension: dataPlane.reportExtension)
+                forwarder: forwarder, vitals: dataPlane.vitals)
         }
         passGuard = (virtualIP as? GuardVirtualIPController)?.handOffGuard
         let setGuardPeers = (virtualIP as? GuardVirtualIPController)?.setNoticePeers
@@ -165,7 +165,7 @@ package final class GatewayNode: Sendable {
         self.loopbackLink = loopbackLink
         self.network = network
         let addressHook = try StartupError.wrap { () throws(SystemError) in
-            try AddressHookRunner(configuration, dataPlane.reportExtension)
+            try AddressHookRunner(configuration, dataPlane.vitals)
         }
         self.addressHook = addressHook
         if inherited == nil { addressHook?.start(isUpgrade: false) }
@@ -191,7 +191,7 @@ package final class GatewayNode: Sendable {
                     GatewayRaftApplication(
                         on: $0, ownership: ownership, virtualIP: virtualIP, loneHolder: loneHolder,
                         addressHook: addressHook, noticeKey: noticeKey, datagrams: datagrams, view: view,
-                        reportExtension: dataPlane.reportExtension, mover: mover, migration: migration,
+                        vitals: dataPlane.vitals, mover: mover, migration: migration,
                         limits: limits, encryptionKeys: context.encryptionKeys, workers: workers,
                         joins: JoinServer(services), requests: requests, probes: probes,
                         confirmations: context.confirmations,

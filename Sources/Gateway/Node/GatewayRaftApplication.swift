@@ -32,7 +32,7 @@ final class GatewayRaftApplication: RaftApplication {
     private let view: SharedClusterStateView
     private var lastReports: [NodeID: ClusterStatusInputs.LastReport] = [:]
     /// The latest additional status, such as problems and capabilities, received from each other node.
-    private var reportExtensions: [NodeID: NodeReportExtension] = [:]
+    private var peerVitals: [NodeID: NodeVitals] = [:]
     private var rosters: [NodeID: MemberRoster] = [:]
     private var clusterHasChanged = true
     /// The nodes that are drained or serve clients worse than others. They neither lead nor borrow virtual addresses as
@@ -44,7 +44,7 @@ final class GatewayRaftApplication: RaftApplication {
     var hasLargeNftablesSets: Bool = false
     /// The nodes that should lead only as a last resort, as last passed to Raft.
     private var lastResorts: Set<NodeID> = []
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     /// The problems that Raft reported last, kept so that the cluster status is updated only when they change.
     private var raftProblems: [ConsensusProblem] = []
     private var longLease: LongLeaseReporter
@@ -65,7 +65,7 @@ final class GatewayRaftApplication: RaftApplication {
         virtualIP: any VirtualIPController,
         loneHolder: LoneHolderDriver, addressHook: AddressHookRunner?, noticeKey: ReleaseNoticeSigningKey,
         datagrams: ReleaseNoticeSocket, view: SharedClusterStateView,
-        reportExtension: LocalNodeReportExtension, mover: VirtualIPMover, migration: ConnectionMigration?,
+        vitals: LocalNodeVitals, mover: VirtualIPMover, migration: ConnectionMigration?,
         limits: RateLimitController,
         encryptionKeys: EncryptionKeyInbox, workers: WorkerPool, joins: JoinServer, requests: RequestQueryController,
         probes: ProbeController,
@@ -74,7 +74,7 @@ final class GatewayRaftApplication: RaftApplication {
         catchUp = StartupCatchUp(isUpgrade: isUpgrade)
         lagBehindCommit = ApplyLagDetector(timing)
         staleness = ApplyLagDetector(timing)
-        longLease = LongLeaseReporter(reportExtension, peerPort: node.listenAddress.port)
+        longLease = LongLeaseReporter(vitals, peerPort: node.listenAddress.port)
         self.node = node
         self.mover = mover
         self.migration = migration
@@ -92,8 +92,8 @@ final class GatewayRaftApplication: RaftApplication {
         self.noticeKey = noticeKey
         self.datagrams = datagrams
         self.view = view
-        self.reportExtension = reportExtension
-        reportExtension.update { $0.canHoldAddresses = virtualIP.canHoldAddresses }
+        self.vitals = vitals
+        vitals.update { $0.canHoldAddresses = virtualIP.canHoldAddresses }
     }
 
     var state: ReplicatedState { log.state }
@@ -161,7 +161,7 @@ final class GatewayRaftApplication: RaftApplication {
         // other threads may act on them immediately.
         migration?.turn(turn, held: virtualIP.held)
         addressHook?.setHeld(virtualIP.held)
-        reportExtension.update { [staying = virtualIP.stayingUntilClaimed] in $0.stayingUntilClaimed = staying }
+        vitals.update { [staying = virtualIP.stayingUntilClaimed] in $0.stayingUntilClaimed = staying }
         view.publish(
             ClusterStateView(
                 state: state.cluster, served: catchUp.isWaiting ? nil : served.current,
@@ -211,9 +211,9 @@ final class GatewayRaftApplication: RaftApplication {
 
     /// The next leader would then only resign in turn.
     private var isEveryGatewayUnplugged: Bool {
-        let peers: [NodeReportExtension] = reportExtensions.filter { !eligibility.witnesses.contains($0.key) }.map(
+        let peers: [NodeVitals] = peerVitals.filter { !eligibility.witnesses.contains($0.key) }.map(
             \.value)
-        return (peers + [reportExtension.current]).allSatisfy { $0.impairments.contains(.noCarrier) } && !peers.isEmpty
+        return (peers + [vitals.current]).allSatisfy { $0.impairments.contains(.noCarrier) } && !peers.isEmpty
     }
 
     private func updateServedState(_ raft: RaftCoreStatus, at now: Instant) {
@@ -232,9 +232,9 @@ final class GatewayRaftApplication: RaftApplication {
 
     /// A peer that restarts connects before its listeners are open, so the mark of its last process must not count.
     private func forgetChallengeMarks(besides connected: [NodeID]) {
-        for (peer, report) in reportExtensions where report.acmeChallengeMark != 0 && !connected.contains(peer) {
-            reportExtensions[peer]?.acmeChallengeMark = 0
-            lastReports[peer]?.reportExtension.acmeChallengeMark = 0
+        for (peer, report) in peerVitals where report.acmeChallengeMark != 0 && !connected.contains(peer) {
+            peerVitals[peer]?.acmeChallengeMark = 0
+            lastReports[peer]?.vitals.acmeChallengeMark = 0
         }
     }
 
@@ -246,16 +246,16 @@ final class GatewayRaftApplication: RaftApplication {
         guard credentialRefusal.isActive != wasRefusing else { return }
         workers.setRefusesCredentials(credentialRefusal.isActive)
         let subject = "missed commits"
-        guard credentialRefusal.isActive else { return reportExtension.resolveProblem(subject) }
+        guard credentialRefusal.isActive else { return vitals.resolveProblem(subject) }
         let summary = "its disk keeps it from receiving changes, which may have revoked credentials"
         Log.warning("raft: this node refuses requests that need credentials: \(summary)")
-        reportExtension.recordProblem(
+        vitals.recordProblem(
             subject, .degraded, summary: summary, effect: "its requests that need credentials get 503")
     }
 
     private func updateStaleness(_ turn: RaftApplicationTurnContext) {
         let raft = turn.raft
-        reportExtension.update { $0.promptlyServedChange = turn.isDiskSlow ? .zero : served.lastChange }
+        vitals.update { $0.promptlyServedChange = turn.isDiskSlow ? .zero : served.lastChange }
         let servedHere = lastDurableChange > served.lastChange ? raft.recordedCommit : raft.applied
         let committed = max(raft.commit, raft.leader.flatMap { lastReports[$0]?.report.commitIndex } ?? .zero)
         let servedElsewhere = servedHere < committed || isStale ? newestChange(servedBy: substitutes(turn)) : .zero
@@ -279,18 +279,18 @@ final class GatewayRaftApplication: RaftApplication {
     private func newestChange(servedBy peers: [NodeID]) -> LogIndex {
         peers.reduce(.zero) { newest, peer in
             guard let last = lastReports[peer], !eligibility.witnesses.contains(peer) else { return newest }
-            return max(newest, last.reportExtension.promptlyServedChange ?? last.report.commitIndex)
+            return max(newest, last.vitals.promptlyServedChange ?? last.report.commitIndex)
         }
     }
 
     private func reportLag() {
         let subject = "stale state"
-        guard lagBehindCommit.isStale else { return reportExtension.resolveProblem(subject) }
+        guard lagBehindCommit.isStale else { return vitals.resolveProblem(subject) }
         let what =
             "the cluster's latest changes are not in effect on this node; its disk may hang or be full, or large "
             + "packets may not reach it"
         Log.warning("raft: \(what)")
-        reportExtension.recordProblem(
+        vitals.recordProblem(
             subject, .degraded, summary: what,
             effect: "it serves outdated routes and access rules, and leaves virtual addresses to nodes that are current"
         )
@@ -306,7 +306,7 @@ final class GatewayRaftApplication: RaftApplication {
     private func isUnexplained(_ problem: ConsensusProblem) -> Bool {
         problem.stuckMembers.isEmpty
             || problem.stuckMembers.contains { member in
-                guard let impairments = reportExtensions[member]?.impairments else { return true }
+                guard let impairments = peerVitals[member]?.impairments else { return true }
                 return !impairments.contains(.fullDisk) && !impairments.affectVotes
             }
     }
@@ -325,7 +325,7 @@ final class GatewayRaftApplication: RaftApplication {
             .failedDisk: raftProblems.first { $0.subject == ConsensusProblem.failedStorageSubject },
             .slowDisk: raftProblems.first { $0.subject == ConsensusProblem.slowDiskSubject },
         ]
-        reportExtension.update { report in
+        vitals.update { report in
             report.problems.replace(ConsensusProblem.subjectPrefix, with: problems)
             for (condition, cause) in causes {
                 report.impairments.set(
@@ -340,7 +340,7 @@ final class GatewayRaftApplication: RaftApplication {
     }
 
     private func leavingNodes(_ raft: RaftCoreStatus, _ successors: [NodeID], connected: [NodeID]) -> [NodeID] {
-        var stopping: [NodeID] = connected.filter { peer in lastReports[peer]?.reportExtension.stoppingFor != nil }
+        var stopping: [NodeID] = connected.filter { peer in lastReports[peer]?.vitals.stoppingFor != nil }
         if ownership.withState({ $0.isStopping }) { stopping.append(raft.id) }
         if stopping.isEmpty { return [] }
         // A stopping node must not rank below one that is already down.
@@ -349,7 +349,7 @@ final class GatewayRaftApplication: RaftApplication {
 
     private func updateLastResorts(_ raft: RaftCoreStatus, connected: [NodeID]) {
         let leader = raft.leader ?? state.cluster.leader?.node
-        let withBadDisks = reportExtensions.compactMap { peer, report in report.impairments.affectVotes ? peer : nil }
+        let withBadDisks = peerVitals.compactMap { peer, report in report.impairments.affectVotes ? peer : nil }
         let successors = raft.membership.voters.filter { $0 != leader }
         let leaving: [NodeID] = raft.survivesAStop ? leavingNodes(raft, successors, connected: connected) : []
         var nodes = eligibility.lastResorts(
@@ -380,7 +380,7 @@ final class GatewayRaftApplication: RaftApplication {
             let previous = lastReports[node]
             let report = try NodeReport(decoding: info)
             lastReports[node] = ClusterStatusInputs.LastReport(
-                report: report, at: now, after: previous, reportExtension: reportExtensions[node])
+                report: report, at: now, after: previous, vitals: peerVitals[node])
             if previous?.report.role != report.role || previous?.report.heldAddresses != report.heldAddresses {
                 clusterHasChanged = true
             }
@@ -402,11 +402,11 @@ final class GatewayRaftApplication: RaftApplication {
                 rosters[node] = try MemberRoster(decoding: peerMessage)
                 clusterHasChanged = true
                 self.node.perform { _ in }
-            case .reportExtension:
-                let reportExtension = try NodeReportExtension(decoding: peerMessage)
-                reportExtensions[node] = reportExtension
-                if lastReports[node]?.report.pid == reportExtension.pid {
-                    lastReports[node]?.reportExtension = reportExtension
+            case .vitals:
+                let vitals = try NodeVitals(decoding: peerMessage)
+                peerVitals[node] = vitals
+                if lastReports[node]?.report.pid == vitals.pid {
+                    lastReports[node]?.vitals = vitals
                 }
                 // Only a turn publishes it.
                 self.node.perform { _ in }

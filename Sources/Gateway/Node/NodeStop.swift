@@ -86,7 +86,7 @@ struct NodeStop {
 
     private func servesAddresses(_ view: ClusterStateView) -> Bool {
         view.state.configuration?.virtualAddresses.isEmpty == false
-            && context.dataPlane.reportExtension.current.canHoldAddresses == true
+            && context.dataPlane.vitals.current.canHoldAddresses == true
     }
 
     private func hasOtherHolder(_ view: ClusterStateView) -> Bool {
@@ -97,7 +97,7 @@ struct NodeStop {
         guard let view = context.view.current, !context.raft.hasStopped else { return true }
         let delay = StopDelay(
             of: view.raft.id, voters: Array(view.raft.membership.voters), connected: view.connected,
-            stops: view.lastReports.compactMapValues(\.reportExtension.stoppingFor))
+            stops: view.lastReports.compactMapValues(\.vitals.stoppingFor))
         return Instant.now() >= end + delay.limit(afterDraining: Self.rounded(end - start))
     }
 
@@ -110,8 +110,8 @@ struct NodeStop {
 
     private func reportProgress() {
         let elapsed: Nanoseconds = Self.rounded(Instant.now() - startedAt)
-        guard context.dataPlane.reportExtension.current.stoppingFor != elapsed else { return }
-        context.dataPlane.reportExtension.update { report in report.stoppingFor = elapsed }
+        guard context.dataPlane.vitals.current.stoppingFor != elapsed else { return }
+        context.dataPlane.vitals.update { report in report.stoppingFor = elapsed }
         context.events.post(.perform {})
     }
 

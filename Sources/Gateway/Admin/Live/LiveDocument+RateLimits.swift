@@ -44,8 +44,8 @@ extension ClusterStatusInputs {
     }
 
     private func busyKeys(of id: NodeID) -> [BusyRateLimitKeyStats] {
-        if id == node { return localExtension.busyKeys }
-        return isAlive(id) ? lastReports[id]?.reportExtension.busyKeys ?? [] : []
+        if id == node { return localVitals.busyKeys }
+        return isAlive(id) ? lastReports[id]?.vitals.busyKeys ?? [] : []
     }
 }
 

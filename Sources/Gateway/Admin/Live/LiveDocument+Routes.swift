@@ -50,7 +50,7 @@ extension ClusterStatusInputs {
     }
 
     private func routeTraffic(of id: NodeID) -> RouteTrafficInterval? {
-        if id == node { return localExtension.routes }
-        return isAlive(id) ? lastReports[id]?.reportExtension.routes : nil
+        if id == node { return localVitals.routes }
+        return isAlive(id) ? lastReports[id]?.vitals.routes : nil
     }
 }

@@ -102,14 +102,14 @@ extension ClusterStatusInputs {
     private func totalRates(of available: [NodeTraffic]) -> LiveDocument.Rates {
         let lost = lastReports.compactMap { id, lastReport -> NodeTraffic? in
             guard !isAlive(id), now - lastReport.sampledAt < Self.maxSampleAge else { return nil }
-            return lastReport.sample.map { ($0, lastReport.reportExtension.traffic) }
+            return lastReport.sample.map { ($0, lastReport.vitals.traffic) }
         }
         let (current, last) = (LiveDocument.Rates(available), LiveDocument.Rates(lost))
         return last.requestsPerSecond > current.requestsPerSecond ? last : current
     }
 
     private func traffic(of id: NodeID) -> NodeTraffic? {
-        let breakdown = id == node ? localExtension.traffic : lastReports[id]?.reportExtension.traffic
+        let breakdown = id == node ? localVitals.traffic : lastReports[id]?.vitals.traffic
         return trafficSample(of: id).map { ($0, breakdown ?? TrafficBreakdown()) }
     }
 

@@ -15,7 +15,7 @@ extension NodeMetrics {
         )
         page.family(
             "gwnode_busy_ratio", .gauge, "Share of the available processor time that the node used in the last 2 s.",
-            [.init(Double(status.localExtension.load?.busyPercent ?? 0) / 100)])
+            [.init(Double(status.localVitals.load?.busyPercent ?? 0) / 100)])
         page.gauge(
             "gwnode_overload_stage",
             "Memory stage: 0 normal, 1 shrinking, 2 skipping compression, 3 closing idle, 4 refusing, 5 aborting.",

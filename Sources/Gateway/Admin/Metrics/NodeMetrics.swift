@@ -283,7 +283,7 @@ package struct NodeMetrics: Sendable {
             status.state.drained.contains(status.node) ? 1 : 0)
         page.gauge(
             "gwnode_holds_alone", "1 if this node holds virtual addresses without a quorum.",
-            status.localExtension.holdsAloneSince == nil ? 0 : 1)
+            status.localVitals.holdsAloneSince == nil ? 0 : 1)
         page.gauge("gwnode_raft_leader", "1 if this node is the leader.", raft.role == .leader ? 1 : 0)
         page.gauge(
             "gwnode_raft_leader_id", "ID of the leader known to this node; 0 if there is none.",
@@ -305,7 +305,7 @@ package struct NodeMetrics: Sendable {
         page.family(
             "gwnode_raft_long_lease", .gauge, "1 while this node leads with the long lease of 2 s for this reason.",
             LongLeaseStatus.Reason.allCases.map { reason in
-                .init(status.localExtension.longLease?.reason == reason ? 1 : 0, ("reason", reason.rawValue))
+                .init(status.localVitals.longLease?.reason == reason ? 1 : 0, ("reason", reason.rawValue))
             })
         page.family(
             "gwnode_raft_peer_connected", .gauge, "1 while a connection to the peer is open.",

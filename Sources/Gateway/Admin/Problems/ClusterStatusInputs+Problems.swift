@@ -39,13 +39,13 @@ extension ClusterStatusInputs {
 
     private func reportedProblems(_ status: StatusDocument) -> [ProblemGroup] {
         var reported: [ProblemGroup] = removedAddressesProblem.map { problem in [ProblemGroup(problem)] } ?? []
-        for (id, reportExtension) in aliveExtensions {
+        for (id, vitals) in aliveVitals {
             let member: StatusDocument.Node? = status.nodes.first { $0.id == id.number }
             let name = member?.name ?? "node \(id)"
-            let disqualifying: NodeImpairment? = reportExtension.impairments.all.first {
+            let disqualifying: NodeImpairment? = vitals.impairments.all.first {
                 $0.summary == member?.cannotServe
             }
-            for var problem in reportExtension.problems.all {
+            for var problem in vitals.problems.all {
                 if problem.subject == disqualifying?.subject { problem.severity = max(problem.severity, .degraded) }
                 let isCrashLoop = problem.subject == ProblemGroup.crashLoopSubject
                 problem.subject = "\(name) \(problem.subject)"
@@ -64,13 +64,13 @@ extension ClusterStatusInputs {
     {
         var findings = ClusterProblemEvaluator.findings(in: status).filter { finding in
             // Skip problems that a node has already reported in detail. A node sends each certificate problem twice: in
-            // its `NodeReportExtension` and in its `NodeReport`.
+            // its `NodeVitals` and in its `NodeReport`.
             finding.upstream != nil || !reported.contains { group in group.problem.summary.contains(finding.summary) }
         }
         if let unconfirmed = unconfirmedViewFinding(in: status) {
             findings = findings.map { $0.subject == ClusterProblemEvaluator.quorumSubject ? unconfirmed : $0 }
         }
-        if localExtension.isRolledBack {
+        if localVitals.isRolledBack {
             // These commands follow from an outdated view, and one of them would expel the intact node.
             for index in findings.indices { findings[index].command = nil }
         }

@@ -63,11 +63,11 @@ extension ClusterProblemEvaluator {
         let nodes = status.nodes.filter { $0.alive && ($0.timing != nil || $0.clockOffsetSeconds != nil) }
         let offsets = nodes.map { $0.clockOffsetSeconds ?? 0 }
         func agreeing(with offset: Int) -> Int {
-            offsets.count { abs($0 - offset) < NodeReportExtension.minClockOffsetSeconds }
+            offsets.count { abs($0 - offset) < NodeVitals.minClockOffsetSeconds }
         }
         let reference = offsets.first { agreeing(with: $0) > agreeing(with: 0) } ?? 0
         return zip(nodes, offsets.map { $0 - reference }).compactMap { node, offset in
-            guard abs(offset) >= NodeReportExtension.minClockOffsetSeconds else { return nil }
+            guard abs(offset) >= NodeVitals.minClockOffsetSeconds else { return nil }
             let distance = roughly(seconds: abs(offset))
             if nodes.count == 2 {
                 return Finding(

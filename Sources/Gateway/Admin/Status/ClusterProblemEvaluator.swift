@@ -9,7 +9,7 @@ import VirtualIP
 /// Derives the cluster's problems from its status. This is the single source of health for `gwnode status` and its exit
 /// code, the dashboard, the API and the metrics.
 ///
-/// To add a kind of problem, either record it on the node that encounters it (`LocalNodeReportExtension`), or add a rule
+/// To add a kind of problem, either record it on the node that encounters it (`LocalNodeVitals`), or add a rule
 /// here, which can inspect the whole status.
 package enum ClusterProblemEvaluator {
     package static let quorumSubject: String = "quorum"

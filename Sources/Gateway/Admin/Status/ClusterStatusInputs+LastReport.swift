@@ -9,10 +9,10 @@ extension ClusterStatusInputs {
         /// The peer's latest traffic sample, which may come from an earlier report.
         package var sample: NodeTrafficInterval?
         package var sampledAt: Instant
-        /// The additional status from the peer process that sent `report`. It has default values until `hasExtension`.
-        package var reportExtension: NodeReportExtension { didSet { hasExtension = true } }
-        /// False while the process has sent only reports, any of which can precede its first extension.
-        package private(set) var hasExtension: Bool
+        /// The vitals of the peer process that sent `report`. They have default values until `hasVitals`.
+        package var vitals: NodeVitals { didSet { hasVitals = true } }
+        /// False while the process has sent only reports, any of which can precede its first vitals.
+        package private(set) var hasVitals: Bool
 
         /// Stores a status report from a peer, received at `at`.
         ///
@@ -20,21 +20,21 @@ extension ClusterStatusInputs {
         ///   none.
         package init(
             report: NodeReport, at: Instant, after previous: LastReport? = nil,
-            reportExtension: NodeReportExtension? = nil
+            vitals: NodeVitals? = nil
         ) {
             self.report = report
             self.at = at
-            let ofThisProcess: NodeReportExtension? = reportExtension?.pid == report.pid ? reportExtension : nil
-            hasExtension = ofThisProcess != nil
+            let ofThisProcess: NodeVitals? = vitals?.pid == report.pid ? vitals : nil
+            hasVitals = ofThisProcess != nil
             // The transport admits no peer that knows fewer levels.
-            self.reportExtension =
-                ofThisProcess ?? NodeReportExtension(pid: report.pid, newestLevel: FeatureLevel.fifth.rawValue)
+            self.vitals =
+                ofThisProcess ?? NodeVitals(pid: report.pid, newestLevel: FeatureLevel.fifth.rawValue)
             sample = report.sample ?? previous?.sample
             sampledAt = report.sample == nil ? previous?.sampledAt ?? .zero : at
         }
 
         /// The peer's highest feature level and whether it can hold virtual addresses, or nil while the first message
         /// that announces them may still be in flight.
-        package var capabilities: NodeCapabilities? { hasExtension ? reportExtension.capabilities : nil }
+        package var capabilities: NodeCapabilities? { hasVitals ? vitals.capabilities : nil }
     }
 }

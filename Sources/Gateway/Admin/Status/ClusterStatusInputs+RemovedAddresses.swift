@@ -9,7 +9,7 @@ extension ClusterStatusInputs {
         guard let current = state.configuration, current.virtualAddresses.isEmpty, let configuration,
             configuration.virtualAddresses.isEmpty, !configuration.declaresNoAddresses,
             let index = state.history.lastIndex(where: { !$0.virtualAddresses.isEmpty }),
-            aliveExtensions.contains(where: { $0.report.canHoldAddresses != false })
+            aliveVitals.contains(where: { $0.report.canHoldAddresses != false })
         else { return nil }
         let (lastGood, removal) = (state.history[index], state.history.dropFirst(index + 1).first ?? current)
         return ClusterProblem(

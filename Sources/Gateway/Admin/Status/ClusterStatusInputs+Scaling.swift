@@ -8,7 +8,7 @@ extension ClusterStatusInputs {
     /// Returns the load on `upstream`, summed over all live nodes.
     package func load(on upstream: String) -> UpstreamLoad {
         let loads: [UpstreamLoad] = aliveReports.map { id, report in
-            reportExtension(of: id)?.upstreamLoads[upstream] ?? load(on: upstream, ofOlderNode: id, report)
+            vitals(of: id)?.upstreamLoads[upstream] ?? load(on: upstream, ofOlderNode: id, report)
         }
         return UpstreamLoad(sumOf: loads)
     }
@@ -40,7 +40,7 @@ extension ClusterStatusInputs {
     /// Returns the latest decision, with the result of the latest run of its hook.
     package func scalingDecision(for upstream: String) -> ScalingDecisionRecord? {
         guard var decision = state.scaling.entries[upstream] else { return nil }
-        let runs = aliveExtensions.flatMap(\.report.repeatedScalingHooks).filter { $0.number == decision.number }
+        let runs = aliveVitals.flatMap(\.report.repeatedScalingHooks).filter { $0.number == decision.number }
         if let latest = runs.max(by: { $0.at < $1.at }) { decision.hook = latest.result }
         return decision
     }

@@ -42,7 +42,7 @@ package struct ClusterStatusInputs: Sendable {
     package var interimCertificateExpiries: [String: Int] = [:]
     package var localReport: NodeReport
     package var localSample: NodeTrafficInterval?
-    package var localExtension: NodeReportExtension
+    package var localVitals: NodeVitals
     package var lastReports: [NodeID: LastReport]
     /// The peers to which this node has an open connection. This reveals a process exit immediately, without waiting
     /// for `reportTimeout`.
@@ -62,7 +62,7 @@ package struct ClusterStatusInputs: Sendable {
     package init(
         cluster: String, now: Instant, node: NodeID, directory: MemberDirectory, leader: NodeID?,
         hasQuorum: Bool, isStale: Bool, localReport: NodeReport, localSample: NodeTrafficInterval? = nil,
-        localExtension: NodeReportExtension? = nil,
+        localVitals: NodeVitals? = nil,
         lastReports: [NodeID: LastReport], connected: [NodeID],
         state: ClusterState, configuration: GatewayConfiguration?, localBackends: [BackendKey: LocalBackend]
     ) {
@@ -76,7 +76,7 @@ package struct ClusterStatusInputs: Sendable {
         self.isStale = isStale
         self.localReport = localReport
         self.localSample = localSample
-        self.localExtension = localExtension ?? NodeReportExtension(pid: localReport.pid)
+        self.localVitals = localVitals ?? NodeVitals(pid: localReport.pid)
         self.lastReports = lastReports
         self.connected = connected
         self.state = state
@@ -134,7 +134,7 @@ package struct ClusterStatusInputs: Sendable {
     }
 
     private var longLease: LongLeaseStatus? {
-        leader == node ? localExtension.longLease : leader.flatMap { lastReports[$0]?.reportExtension.longLease }
+        leader == node ? localVitals.longLease : leader.flatMap { lastReports[$0]?.vitals.longLease }
     }
 
     var aliveReports: [(node: NodeID, report: NodeReport)] {
@@ -142,9 +142,9 @@ package struct ClusterStatusInputs: Sendable {
     }
 
     /// The latest additional status, such as problems and capabilities, that each live node has reported.
-    package var aliveExtensions: [(node: NodeID, report: NodeReportExtension)] {
+    package var aliveVitals: [(node: NodeID, report: NodeVitals)] {
         aliveReports.compactMap { id, _ in
-            id == node ? (id, localExtension) : lastReports[id].map { (id, $0.reportExtension) }
+            id == node ? (id, localVitals) : lastReports[id].map { (id, $0.vitals) }
         }
     }
 
@@ -164,7 +164,7 @@ package struct ClusterStatusInputs: Sendable {
     private func addressDocuments(_ reports: [(node: NodeID, report: NodeReport)]) -> [StatusDocument.VirtualAddress] {
         guard let configuration else { return [] }
         let needs = AddressNeeds(configuration, state, nodes: reports.map(\.node)) { id, program in
-            aliveExtensions.contains { $0.node == id && $0.report.lacksCheckProgram(program) }
+            aliveVitals.contains { $0.node == id && $0.report.lacksCheckProgram(program) }
         }
         return configuration.virtualAddresses.map { address in
             let holders = reports.filter { $0.report.heldAddresses.contains(address) }
@@ -199,8 +199,8 @@ package struct ClusterStatusInputs: Sendable {
         let report = alive ?? lastReports[member.id]?.report
         let committed = aliveReports.map(\.report.commitIndex.number).max() ?? 0
         let applied = report?.appliedIndex.number
-        let capabilities = member.id == node ? localExtension.capabilities : lastReports[member.id]?.capabilities
-        let reportExtension = aliveExtensions.first { $0.node == member.id }?.report
+        let capabilities = member.id == node ? localVitals.capabilities : lastReports[member.id]?.capabilities
+        let vitals = aliveVitals.first { $0.node == member.id }?.report
         return StatusDocument.Node(
             id: member.id.number, name: member.name, member: member.votingRole, transition: member.transition,
             drained: member.isDrained,
@@ -214,23 +214,23 @@ package struct ClusterStatusInputs: Sendable {
             pid: report?.pid,
             version: report?.version, featureLevel: capabilities?.newestLevel,
             canHoldAddresses: capabilities?.canHoldAddresses, witness: capabilities?.isWitness == true ? true : nil,
-            holdsAloneSince: reportExtension?.holdsAloneSince?.description,
-            cannotHoldAlone: reportExtension?.reasonNotToHoldAlone,
-            timing: reportExtension?.timing, clockOffsetSeconds: reportExtension?.clockOffsetSeconds,
-            cannotReach: reportExtension?.unreachablePeers?.lasting.map(\.number),
-            remedy: alive == nil ? remedy(for: member) : nil, load: reportExtension?.load,
-            nodeFile: self.reportExtension(of: member.id)?.nodeFile,
-            failedTransfers: reportExtension?.failedTransfers == 0 ? nil : reportExtension?.failedTransfers,
+            holdsAloneSince: vitals?.holdsAloneSince?.description,
+            cannotHoldAlone: vitals?.reasonNotToHoldAlone,
+            timing: vitals?.timing, clockOffsetSeconds: vitals?.clockOffsetSeconds,
+            cannotReach: vitals?.unreachablePeers?.lasting.map(\.number),
+            remedy: alive == nil ? remedy(for: member) : nil, load: vitals?.load,
+            nodeFile: self.vitals(of: member.id)?.nodeFile,
+            failedTransfers: vitals?.failedTransfers == 0 ? nil : vitals?.failedTransfers,
             restartsByItself: isDemo ? true : nil)
     }
 
     private func remedy(for member: MemberDirectory.Entry) -> String? {
         if refusedPeers.contains(member.id) {
             let subjects = [RollbackAdvice.subject, RollbackAdvice.subject(ofPeer: member.name)]
-            return localExtension.problems.all.first { subjects.contains($0.subject) }?.command
+            return localVitals.problems.all.first { subjects.contains($0.subject) }?.command
                 ?? StatusDocument.Node.logCommand
         }
-        return localExtension.isCutOff(from: member.id, unlike: aliveExtensions.map(\.report))
+        return localVitals.isCutOff(from: member.id, unlike: aliveVitals.map(\.report))
             ? StatusDocument.Node.firewallCommand : nil
     }
 
@@ -260,19 +260,19 @@ package struct ClusterStatusInputs: Sendable {
     func servesAsLastResort(_ backend: BackendKey, _ reports: [(node: NodeID, report: NodeReport)]) -> Bool {
         let holders = reports.filter { !$0.report.heldAddresses.isEmpty }
         return (holders.isEmpty ? reports : holders).contains { id, _ in
-            reportExtension(of: id)?.servingLastResorts.contains(BackendFingerprint(backend)) == true
+            vitals(of: id)?.servingLastResorts.contains(BackendFingerprint(backend)) == true
         }
     }
 
-    func reportExtension(of id: NodeID) -> NodeReportExtension? {
-        id == node ? localExtension : lastReports[id]?.reportExtension
+    func vitals(of id: NodeID) -> NodeVitals? {
+        id == node ? localVitals : lastReports[id]?.vitals
     }
 
     private func activeRequests(at backend: BackendKey, on id: NodeID, _ report: NodeReport) -> Int {
         let count = report.activeRequests(at: backend)
         let mayBeOmitted = count == 0 && report.activeRequests.count >= NodeReport.Limit.backendsWithLongNames
         guard mayBeOmitted else { return count }
-        return lastReports[id]?.reportExtension.activeRequests[BackendFingerprint(backend)] ?? 0
+        return lastReports[id]?.vitals.activeRequests[BackendFingerprint(backend)] ?? 0
     }
 
     private func queue(of upstream: Upstream) -> StatusDocument.Queue? {
@@ -355,8 +355,8 @@ package struct ClusterStatusInputs: Sendable {
     /// The resolution status of the backends' DNS names, as reported by the leader, which resolves them for the
     /// cluster. Falls back to this node's own results if the leader has sent none.
     private var dnsReports: [DNSResolutionStatus] {
-        let leaderReports = aliveExtensions.first { $0.node == leader }?.report.dnsReports ?? []
-        return leaderReports.isEmpty ? localExtension.dnsReports : leaderReports
+        let leaderReports = aliveVitals.first { $0.node == leader }?.report.dnsReports ?? []
+        return leaderReports.isEmpty ? localVitals.dnsReports : leaderReports
     }
 
     private func dnsNameDocuments(of upstream: Upstream) -> [StatusDocument.Name]? {
@@ -384,7 +384,7 @@ package struct ClusterStatusInputs: Sendable {
 
     /// The listeners with `forwardTo`, or nil if there are none.
     private var tcpListenerDocuments: [StatusDocument.TCPListener]? {
-        let reported = aliveExtensions.flatMap(\.report.tcpConnections)
+        let reported = aliveVitals.flatMap(\.report.tcpConnections)
         let documents = (configuration?.listeners ?? []).compactMap { listener -> StatusDocument.TCPListener? in
             guard let forwarding = listener.forwarding else { return nil }
             let open = reported.filter { $0.listener == listener.name }.reduce(0) { $0 + Int($1.count) }

@@ -1,6 +1,6 @@
 import Posix
 
-/// Decides when a drained node reports `NodeReportExtension.hasHandedOver`.
+/// Decides when a drained node reports `NodeVitals.hasHandedOver`.
 ///
 /// A node's addresses and its count of forwarded connections reach peers in separate messages, and the count lags behind
 /// a move. Without this flag beside it, a count of zero could predate the move.

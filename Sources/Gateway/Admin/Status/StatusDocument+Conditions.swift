@@ -20,7 +20,7 @@ extension StatusDocument {
 
 extension ClusterStatusInputs {
     func addConditions(to document: inout StatusDocument) {
-        let reports: [(node: NodeID, report: NodeReportExtension)] = aliveExtensions
+        let reports: [(node: NodeID, report: NodeVitals)] = aliveVitals
         let gatewayIDs: [UInt64] = document.nodes.filter { !document.isWitness($0) }.map(\.id)
         let gateways: [NodeImpairments] = reports.filter { gatewayIDs.contains($0.node.number) }.map(
             \.report.impairments)
@@ -42,7 +42,7 @@ extension ClusterStatusInputs {
     }
 }
 
-extension NodeReportExtension {
+extension NodeVitals {
     var isRolledBack: Bool { problems.all.contains { $0.subject == RollbackAdvice.subject } }
 
     fileprivate func portVerdict(of node: NodeID, _ results: [ClientPortProbes.Result]) -> ClientPortProbes.Verdict {

@@ -142,7 +142,7 @@ extension StatusDocument.Node {
     }
 }
 
-extension NodeReportExtension {
+extension NodeVitals {
     /// The prefix of the subjects of the problems that affect a node only while there is no quorum.
     package static let loneHolderSubjectPrefix = "without a quorum "
 

@@ -49,7 +49,7 @@ extension StatusDocument {
 extension ClusterStatusInputs {
     func addUnclaimedAddresses(to document: inout StatusDocument) {
         for (index, address) in document.virtualAddresses.enumerated() where address.holder == nil {
-            for (id, report) in aliveExtensions
+            for (id, report) in aliveVitals
             where IPAddress(address.address).map(report.stayingUntilClaimed.contains) == true {
                 document.virtualAddresses[index].remainsOn = id.number
             }
@@ -58,11 +58,11 @@ extension ClusterStatusInputs {
 
     /// Adds what each live node reports about forwarding, and how far its drain has come.
     func addForwarding(to document: inout StatusDocument) {
-        for (id, report) in aliveExtensions {
+        for (id, report) in aliveVitals {
             guard let index = document.nodes.firstIndex(where: { $0.id == id.number }) else { continue }
             document.nodes[index].forwarding = report.forwarding.map { StatusDocument.Forwarding($0, at: now) }
             guard document.nodes[index].drained else { continue }
-            // Until a node's first extension arrives, its feature level is unknown, and so is whether it forwards.
+            // Until a node's first vitals arrive, its feature level is unknown, and so is whether it forwards.
             let hasNoConnections =
                 report.forwarding == nil
                 ? document.nodes[index].featureLevel != nil : report.hasHandedOver && !report.ownsForwardedConnections

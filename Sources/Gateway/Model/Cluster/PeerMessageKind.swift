@@ -2,7 +2,7 @@
 ///
 /// A `ConnectionMigrationMessage` has no kind byte. It starts with its format version, which is lower than all of these values.
 package enum PeerMessageKind: UInt8 {
-    case reportExtension = 0xF0
+    case vitals = 0xF0
     case rateLimits = 0xF1
     case encryptionKey = 0xF2
     case issuerKeys = 0xF3

@@ -23,7 +23,7 @@ struct AddressHookMonitor {
         name = node.node.name
     }
 
-    mutating func update(_ report: LocalNodeReportExtension, isHolder: Bool) {
+    mutating func update(_ report: LocalNodeVitals, isHolder: Bool) {
         let found: [ClusterProblem]? = reader.poll(every: Self.interval) { [paths] in paths.compactMap(Self.problem) }
         problems = found ?? problems
         var impairment: NodeImpairment = NodeImpairment(

@@ -16,7 +16,7 @@ final class AddressHookRunner: Sendable {
     private static let checkInterval: Nanoseconds = .milliseconds(500)
 
     private let hook: NodeConfiguration.Hook
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private let historyPath: String
     private let schedule = Lock(AddressHookSchedule())
     private let wake: WakeEvent
@@ -25,7 +25,7 @@ final class AddressHookRunner: Sendable {
     private let thread = Lock<Posix.Thread?>(nil)
 
     /// Returns nil if the node has no hook.
-    init?(_ node: NodeConfiguration, _ report: LocalNodeReportExtension) throws(SystemError) {
+    init?(_ node: NodeConfiguration, _ report: LocalNodeVitals) throws(SystemError) {
         guard let hook = node.addressHook else { return nil }
         self.hook = hook
         self.report = report

@@ -21,10 +21,10 @@ final class AddressPlacementController {
         context.exclusiveAddresses.adopt(configuration, view)
         let members = MemberDirectory(of: view, context.configuration).members
         let running = view.reachable(at: .now()) + [view.raft.id]
-        let local = context.dataPlane.reportExtension.current
+        let local = context.dataPlane.vitals.current
         let nodes = members.map(\.id).filter(running.contains)
         let needs = AddressNeeds(configuration, view.state, nodes: nodes) { node, program in
-            let report = node == view.raft.id ? local : view.lastReports[node]?.reportExtension
+            let report = node == view.raft.id ? local : view.lastReports[node]?.vitals
             return report?.lacksCheckProgram(program) == true
         }
         let leaving = members.filter { $0.transition == .leaving }.map(\.id)

@@ -23,7 +23,7 @@ final class AnycastController {
         self.view = view
         self.dataPlane = dataPlane
         self.mover = mover
-        if isSupported { dataPlane.reportExtension.update { $0.anycastStanding = .withdrawn } }
+        if isSupported { dataPlane.vitals.update { $0.anycastStanding = .withdrawn } }
     }
 
     private var isOn: Bool { mover.anycast != .off }
@@ -73,7 +73,7 @@ final class AnycastController {
         let peers = fitness.nodes.compactMap { peer, impairments -> AnycastPolicy.Node? in
             guard let last = view.lastReports[peer], !last.report.heldAddresses.isEmpty,
                 impairments.first(preventing: .allRequests) == nil,
-                let standing = last.reportExtension.anycastStanding, standing != .withdrawn
+                let standing = last.vitals.anycastStanding, standing != .withdrawn
             else { return nil }
             let isLastResort = standing == .lastResort || view.state.drained.contains(peer)
             return AnycastPolicy.Node(id: peer, isLastResort: isLastResort, impairments: impairments)
@@ -121,9 +121,9 @@ final class AnycastController {
     }
 
     private func report(_ standing: AnycastStanding?, problem: ClusterProblem?) {
-        dataPlane.reportExtension.update { $0.anycastStanding = standing }
+        dataPlane.vitals.update { $0.anycastStanding = standing }
         guard problem?.summary != reportedSummary else { return }
         reportedSummary = problem?.summary
-        dataPlane.reportExtension.update { $0.problems.replace(Self.subject, with: problem.map { [$0] } ?? []) }
+        dataPlane.vitals.update { $0.problems.replace(Self.subject, with: problem.map { [$0] } ?? []) }
     }
 }

@@ -22,10 +22,10 @@ struct BGPConnectionMonitor {
         let wanted = BGPFamilies(of: dataPlane.configuration?.virtualAddresses ?? [])
         // A kernel without sock_diag cannot tell, which is no reason to move addresses.
         let families = wanted.isEmpty ? nil : try? finder.families(wanting: wanted, at: now)
-        dataPlane.reportExtension.update { $0.bgpFamilies = families ?? [] }
+        dataPlane.vitals.update { $0.bgpFamilies = families ?? [] }
         // One connection can carry the routes of both families, so a family is missed only if another node has it.
         let ofPeers = BGPFamilies(
-            view.reachable(at: now).compactMap { view.lastReports[$0]?.reportExtension.bgpFamilies })
+            view.reachable(at: now).compactMap { view.lastReports[$0]?.vitals.bgpFamilies })
         let lost = wanted.intersection(ofPeers).subtracting(families ?? wanted)
         let isMissing = families?.isEmpty == true || !lost.isEmpty
         let severity = isMissing ? Self.severity(view, at: now) : nil
@@ -34,7 +34,7 @@ struct BGPConnectionMonitor {
         reported = severity
         guard let severity else {
             Log.info("vip: this machine has a BGP connection again")
-            return dataPlane.reportExtension.record(.noBGPConnection, problems: [], replacing: Self.subject)
+            return dataPlane.vitals.record(.noBGPConnection, problems: [], replacing: Self.subject)
         }
         let family = families?.isEmpty == true ? "" : lost.contains(.ipv4) ? " over IPv4" : " over IPv6"
         let summary =
@@ -44,13 +44,13 @@ struct BGPConnectionMonitor {
             Self.subject, severity, summary: summary,
             effect: "no router learns of the virtual addresses that \(name) holds",
             command: "ss -tn 'sport = 179 or dport = 179'", since: .now())
-        dataPlane.reportExtension.record(.noBGPConnection, problems: [problem], replacing: Self.subject)
+        dataPlane.vitals.record(.noBGPConnection, problems: [problem], replacing: Self.subject)
     }
 
     /// Clients cannot reach an address of this node unless a node with a BGP connection holds it too.
     private static func severity(_ view: ClusterStateView, at now: Instant) -> ClusterProblem.Severity {
         let peers = view.reachable(at: now).compactMap { view.lastReports[$0] }
-        let announced = peers.filter { !$0.reportExtension.impairments.contains(.noBGPConnection) }.flatMap(
+        let announced = peers.filter { !$0.vitals.impairments.contains(.noBGPConnection) }.flatMap(
             \.report.heldAddresses)
         return view.heldAddresses.allSatisfy(announced.contains) ? .degraded : .outage
     }

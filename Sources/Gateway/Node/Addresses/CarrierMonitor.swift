@@ -37,7 +37,7 @@ struct CarrierMonitor {
         }
         unusableAddresses = Set(unusable)
         let problems: [ClusterProblem] = others.map(carrierProblem) + withoutIPv6.map(ipv6Problem)
-        let report: LocalNodeReportExtension = dataPlane.reportExtension
+        let report: LocalNodeVitals = dataPlane.vitals
         report.record(
             .noCarrier, problems: lacksMainCarrier ? [carrierProblem(of: mainInterface)] : [],
             replacing: Self.mainSubject)

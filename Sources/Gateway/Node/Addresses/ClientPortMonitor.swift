@@ -42,12 +42,12 @@ struct ClientPortMonitor {
     init(_ node: NodeConfiguration, _ dataPlane: DataPlaneState, _ workers: WorkerPool) {
         (self.node, self.dataPlane, self.workers) = (node, dataPlane, workers)
         own.rounds = 0
-        dataPlane.reportExtension.update { $0.portProbes.rounds = 0 }
+        dataPlane.vitals.update { $0.portProbes.rounds = 0 }
     }
 
     /// A node takes no part in a network from which it is cut off, because its failed probes would blame the others.
     mutating func adopt(_ networks: [ClientNetwork]) {
-        let impairments: NodeImpairments = dataPlane.reportExtension.current.impairments
+        let impairments: NodeImpairments = dataPlane.vitals.current.impairments
         let cutOff: [NodeImpairment] = [NodeCondition.noCarrier, .unusableInterface, .unreachableRouter].compactMap {
             impairments[$0]
         }
@@ -128,14 +128,14 @@ struct ClientPortMonitor {
             }
         }
         let affected: Set<IPAddress> = Set(blocked.flatMap { addresses(of: $0) })
-        dataPlane.reportExtension.update { $0.portProbes = own }
-        dataPlane.reportExtension.record(
+        dataPlane.vitals.update { $0.portProbes = own }
+        dataPlane.vitals.record(
             .blockedPort, count: blocked.count, addresses: networks.flatMap(\.addresses).filter(affected.contains),
             problems: blocked.isEmpty ? [] : [problem(blocked)], replacing: Self.subject)
     }
 
     private func targets(in network: ClientNetwork) -> [ClientPortProbes.Target] {
-        let hasClosedPorts: Bool = dataPlane.reportExtension.current.impairments.contains(.closedPort)
+        let hasClosedPorts: Bool = dataPlane.vitals.current.impairments.contains(.closedPort)
         return (dataPlane.configuration?.listeners ?? []).compactMap { listener in
             guard let address = network.addresses.first(where: listener.isServed) else { return nil }
             let isListening: Bool =

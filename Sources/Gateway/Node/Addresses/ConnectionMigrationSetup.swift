@@ -59,7 +59,7 @@ struct ConnectionMigrationSetup {
         _ raft: RaftNode<GatewayRaftApplication>, _ workers: WorkerPool, _ view: SharedClusterStateView,
         _ problems: VirtualIPProblemReporter, _ dataPlane: DataPlaneState, isUpgrade: Bool
     ) throws(StartupError) -> ConnectionMigration? {
-        let (obstacle, report) = (forwardingObstacle, dataPlane.reportExtension)
+        let (obstacle, report) = (forwardingObstacle, dataPlane.vitals)
         if case .netlink = configuration.virtualAddress {
             var status = ForwardingStatus()
             status.obstacle = obstacle
@@ -100,7 +100,7 @@ struct ConnectionMigrationSetup {
         var keyring: SessionKeyring { dataPlane.sessionKeyring }
         var view: AddressView? { cluster.current?.addressView }
 
-        func publicKey(of node: NodeID) -> [UInt8]? { cluster.current?.lastReports[node]?.reportExtension.sessionKey }
+        func publicKey(of node: NodeID) -> [UInt8]? { cluster.current?.lastReports[node]?.vitals.sessionKey }
 
         func send(_ message: ConnectionMigrationMessage, to nodes: [NodeID]) {
             let bytes = message.encoded()
@@ -135,10 +135,10 @@ struct ConnectionMigrationSetup {
             guard let view, let configuration = view.state.configuration else { return policy }
             policy.lendsAddresses = configuration.spreadsAddresses || configuration.hasAddressRules
             for (node, report) in view.lastReports {
-                if report.reportExtension.isWitness { policy.witnesses.insert(node) }
-                policy.unusableInterfaces[node] = report.reportExtension.impairments[.unusableInterface]
-                guard let forwarding = report.reportExtension.forwarding, forwarding.obstacle == nil else { continue }
-                if !report.reportExtension.impairments.contains(.noCarrier) { policy.forwardingPeers.insert(node) }
+                if report.vitals.isWitness { policy.witnesses.insert(node) }
+                policy.unusableInterfaces[node] = report.vitals.impairments[.unusableInterface]
+                guard let forwarding = report.vitals.forwarding, forwarding.obstacle == nil else { continue }
+                if !report.vitals.impairments.contains(.noCarrier) { policy.forwardingPeers.insert(node) }
             }
             return policy
         }
@@ -153,7 +153,7 @@ struct ConnectionMigrationSetup {
         }
 
         func acceptsKeys(_ node: NodeID) -> Bool? {
-            guard cluster.current?.lastReports[node]?.reportExtension.forwarding != nil else { return nil }
+            guard cluster.current?.lastReports[node]?.vitals.forwarding != nil else { return nil }
             return raft.obstacleToMovingTLS(to: node, cluster) == nil
         }
 
@@ -166,6 +166,6 @@ struct ConnectionMigrationSetup {
         func reserveConnections(_ count: Int) -> (any Sendable)? { workers.reserveConnections(count) }
         func releaseNextBatch() { workers.releaseBatch() }
         func drop(_ selection: ConnectionSelection) { workers.drop(selection, waitingUntil: .now() + Self.dropTimeout) }
-        func report(_ status: ForwardingStatus) { dataPlane.reportExtension.update { $0.forwarding = status } }
+        func report(_ status: ForwardingStatus) { dataPlane.vitals.update { $0.forwarding = status } }
     }
 }

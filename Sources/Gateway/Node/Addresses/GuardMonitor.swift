@@ -13,7 +13,7 @@ package struct GuardMonitor {
 
     package init() {}
 
-    package mutating func update(_ report: LocalNodeReportExtension, isRunning: Bool, at now: Instant) {
+    package mutating func update(_ report: LocalNodeVitals, isRunning: Bool, at now: Instant) {
         missingSince = isRunning ? nil : missingSince ?? now
         guard let missingSince, now - missingSince >= Self.grace else {
             return report.record(.missingGuard, problems: [], replacing: Self.subject)

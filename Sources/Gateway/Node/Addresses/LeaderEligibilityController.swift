@@ -19,7 +19,7 @@ final class LeaderEligibilityController {
         self.mover = mover
     }
 
-    func update(_ view: ClusterStateView, local: NodeReportExtension, at now: Instant) {
+    func update(_ view: ClusterStateView, local: NodeVitals, at now: Instant) {
         let current = LeaderEligibility(of: view, local: local)
         if current != eligibility, raft.perform({ $0.eligibility = current }) { eligibility = current }
         guard let leader = view.raft.leader, current.witnesses.contains(leader) else { return }
@@ -36,7 +36,7 @@ final class LeaderEligibilityController {
 }
 
 extension LeaderEligibility {
-    init(of view: ClusterStateView, local: NodeReportExtension) {
+    init(of view: ClusterStateView, local: NodeVitals) {
         var nodes = [view.raft.id: local.capabilities]
         for (id, lastReport) in view.lastReports where view.raft.membership.contains(id) {
             nodes[id] = lastReport.capabilities
@@ -49,11 +49,11 @@ extension LeaderEligibility {
 
 extension ClusterStateView {
     /// Nil unless another node leads.
-    var leaderReportExtension: NodeReportExtension? { raft.leader.flatMap { lastReports[$0]?.reportExtension } }
+    var leaderVitals: NodeVitals? { raft.leader.flatMap { lastReports[$0]?.vitals } }
 
-    func reachableReports(at now: Instant) -> [NodeID: NodeReportExtension] {
-        var reports: [NodeID: NodeReportExtension] = [:]
-        for peer in reachable(at: now) { reports[peer] = lastReports[peer]?.reportExtension }
+    func reachableReports(at now: Instant) -> [NodeID: NodeVitals] {
+        var reports: [NodeID: NodeVitals] = [:]
+        for peer in reachable(at: now) { reports[peer] = lastReports[peer]?.vitals }
         return reports
     }
 

@@ -22,7 +22,7 @@ final class LoneHolderDriver {
     /// - Parameter wake: Wakes the consensus thread from another thread.
     init(
         _ node: NodeConfiguration, _ ownership: AddressOwnershipDriver, _ virtualIP: any VirtualIPController,
-        _ reportExtension: LocalNodeReportExtension,
+        _ vitals: LocalNodeVitals,
         wake: @escaping @Sendable () -> Void, onControlThread: @escaping (@escaping @Sendable () -> Void) -> Void
     ) throws(SystemError) {
         self.ownership = ownership
@@ -31,7 +31,7 @@ final class LoneHolderDriver {
         file = LastQuorumContactFile(dataDirectory: node.dataDirectory)
         var holder = LoneHolder(timing: RaftTiming(node.timing), stateExpiry: file.load())
         if RollbackFile(dataDirectory: node.dataDirectory).load() != nil { holder.rollback = .remembered }
-        reporter = LoneHolderReporter(reportExtension)
+        reporter = LoneHolderReporter(vitals)
         if case .netlink(let interface, let probe) = node.virtualAddress {
             watcher = try NeighbourWatcher(interface: interface, probe: probe, onHeard: wake)
         } else {

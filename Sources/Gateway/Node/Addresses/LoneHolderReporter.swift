@@ -5,14 +5,14 @@ import VirtualIP
 
 /// Tells the operator, in the log and the status, that this node holds addresses without a quorum or why it cannot.
 struct LoneHolderReporter {
-    private static let subjectPrefix = NodeReportExtension.loneHolderSubjectPrefix
+    private static let subjectPrefix = NodeVitals.loneHolderSubjectPrefix
     private static let effect = "it holds no virtual address while there is no quorum"
 
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     private var status = LoneHolder.Status()
     private var providerProblem: String?
 
-    init(_ reportExtension: LocalNodeReportExtension) { self.reportExtension = reportExtension }
+    init(_ vitals: LocalNodeVitals) { self.vitals = vitals }
 
     mutating func update(
         _ status: LoneHolder.Status, providerProblem: String?, path: (IPAddress) -> NeighbourWatcher.Path?
@@ -25,13 +25,13 @@ struct LoneHolderReporter {
         if let providerProblem {
             problems.append(Self.problem("provider", .degraded, providerProblem, effect: Self.effect))
         }
-        let known = reportExtension.current.problems.all.map(\.summary)
+        let known = vitals.current.problems.all.map(\.summary)
         for problem in problems where !known.contains(problem.summary) { Log.warning("vip: \(problem.summary)") }
-        reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+        vitals.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
     }
 
     private func reportHeld(_ held: [IPAddress]) {
-        reportExtension.update { $0.holdsAloneSince = held.isEmpty ? nil : $0.holdsAloneSince ?? .now() }
+        vitals.update { $0.holdsAloneSince = held.isEmpty ? nil : $0.holdsAloneSince ?? .now() }
         guard !held.isEmpty else {
             return Log.info("vip: this node no longer holds addresses without a quorum", [.event("lone-hold-ended")])
         }

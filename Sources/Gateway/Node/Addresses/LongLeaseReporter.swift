@@ -10,14 +10,14 @@ package struct LongLeaseReporter {
     /// A shorter slowdown leaves an operator nothing to do.
     private static let warningDelay: Nanoseconds = .seconds(10)
 
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     private let peerPort: UInt16
     private var reported: LongLeaseStatus?
     private var isAnnounced: Bool = false
     private var nextRefresh: Instant = .zero
 
-    package init(_ reportExtension: LocalNodeReportExtension, peerPort: UInt16) {
-        (self.reportExtension, self.peerPort) = (reportExtension, peerPort)
+    package init(_ vitals: LocalNodeVitals, peerPort: UInt16) {
+        (self.vitals, self.peerPort) = (vitals, peerPort)
     }
 
     package mutating func update(_ raft: RaftCoreStatus, at now: Instant) {
@@ -32,11 +32,11 @@ package struct LongLeaseReporter {
         }
         if let status, status.reason != .expiring, !isAnnounced { announce(status) }
         (reported, nextRefresh) = (status, now + Self.refreshInterval)
-        reportExtension.update { $0.longLease = status }
+        vitals.update { $0.longLease = status }
         guard let status, case .slowdown(let slowdown) = raft.longLeaseReason,
             slowdown.lastSeenAt - slowdown.since >= Self.warningDelay
-        else { return reportExtension.resolveProblem(Self.subject) }
-        reportExtension.recordProblem(
+        else { return vitals.resolveProblem(Self.subject) }
+        vitals.recordProblem(
             Self.subject, .warning, summary: "the nodes or their network are slow: \(status.summary)",
             effect: "clients are served, but replacing a dead machine takes about 2 s; look for delay, packet loss "
                 + "or CPU throttling, or set a slower timing in the node files",

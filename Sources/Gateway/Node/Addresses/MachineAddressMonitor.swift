@@ -27,7 +27,7 @@ struct MachineAddressMonitor {
         if let gateway = context.dataPlane.configuration, !node.isWitness {
             problems += checkListeners(of: gateway, among: present) + checkGuard(for: gateway, among: present)
         }
-        context.dataPlane.reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+        context.dataPlane.vitals.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
     }
 
     private mutating func checkRaftAddress(among present: [InterfaceAddress]) -> [ClusterProblem] {

@@ -71,8 +71,8 @@ final class NetworkMonitor: Sendable {
         var routes = RouteReachability()
         var reported: Set<String> = []
         var ports: ClientPortMonitor = ClientPortMonitor(node, dataPlane, workers)
-        var routers: RouterMonitor? = RouterMonitor(node, dataPlane.reportExtension)
-        var links: SharedLinkMonitor? = SharedLinkMonitor(node, dataPlane.reportExtension)
+        var routers: RouterMonitor? = RouterMonitor(node, dataPlane.vitals)
+        var links: SharedLinkMonitor? = SharedLinkMonitor(node, dataPlane.vitals)
         var sets: NftablesSetProbe = NftablesSetProbe()
         var nextRound: Instant = .now() + Self.firstDelay
         while wait(until: nextRound, updating: &ports) {
@@ -117,7 +117,7 @@ final class NetworkMonitor: Sendable {
                 + checkOwnRoutes(self.view.current ?? view, &routes)
             for problem in problems where !reported.contains(problem.subject) { Log.warning("vip: \(problem.summary)") }
             reported = Set(problems.map(\.subject))
-            dataPlane.reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+            dataPlane.vitals.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
         }
     }
 
@@ -198,7 +198,7 @@ final class NetworkMonitor: Sendable {
     ) -> [ClusterProblem] {
         var holders: [IPAddress: NodeID] = [:]
         for peer in view.reachable(at: .now()) {
-            guard let last = view.lastReports[peer], !last.reportExtension.impairments.contains(.closedPort) else {
+            guard let last = view.lastReports[peer], !last.vitals.impairments.contains(.closedPort) else {
                 continue
             }
             for address in last.report.heldAddresses where addresses.contains(address) { holders[address] = peer }
@@ -215,7 +215,7 @@ final class NetworkMonitor: Sendable {
                     guard let holder = holders[address], let ports = probed[address] else { return nil }
                     return (LostRoute(address, holder: holder), ports.contains { failures[$0] == nil })
                 }, at: .now())
-            dataPlane.reportExtension.update { $0.failingRoutes = failing }
+            dataPlane.vitals.update { $0.failingRoutes = failing }
         }
         failureCounts = Dictionary(uniqueKeysWithValues: failures.keys.map { ($0, failureCounts[$0, default: 0] + 1) })
         let blocked = endpoints.filter { failureCounts[$0, default: 0] >= Self.failuresToReport }
@@ -232,10 +232,10 @@ final class NetworkMonitor: Sendable {
     }
 
     private func checkOwnRoutes(_ view: ClusterStateView, _ routes: inout RouteReachability) -> [ClusterProblem] {
-        let reports = view.reachable(at: .now()).compactMap { view.lastReports[$0]?.reportExtension.failingRoutes }
+        let reports = view.reachable(at: .now()).compactMap { view.lastReports[$0]?.vitals.failingRoutes }
         let lost = routes.unreachableAddresses(
             of: node.node.id, holding: view.heldAddresses, reports: reports, at: .now())
-        dataPlane.reportExtension.update {
+        dataPlane.vitals.update {
             $0.impairments.set(NodeImpairment(.unreachableRoute, count: lost.count, subject: node.node.name))
         }
         guard let first = lost.map(\.description).min() else { return [] }

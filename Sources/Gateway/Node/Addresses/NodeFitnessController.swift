@@ -70,14 +70,14 @@ final class NodeFitnessController {
     func update() {
         let now = Instant.now()
         guard let view = view.current else { return }
-        succession.update(view, local: dataPlane.reportExtension.current, at: now)
+        succession.update(view, local: dataPlane.vitals.current, at: now)
         carrier?.update(dataPlane, at: now)
         guard now >= nextEvaluation else { return }
         nextEvaluation = now + Self.interval
         let hasClockSkew: Bool = view.reachableReports(at: now).values.contains { $0.clockOffsetSeconds != nil }
         dataPlane.hasClockSkew.store(hasClockSkew, ordering: .relaxed)
-        guardProcess?.update(dataPlane.reportExtension, isRunning: view.guardIdentity != nil, at: now)
-        hooks?.update(dataPlane.reportExtension, isHolder: !view.heldAddresses.isEmpty)
+        guardProcess?.update(dataPlane.vitals, isRunning: view.guardIdentity != nil, at: now)
+        hooks?.update(dataPlane.vitals, isHolder: !view.heldAddresses.isEmpty)
         bgp?.update(dataPlane, view, at: now)
         addressProblems.update(
             held: view.heldAddresses, configured: dataPlane.configuration?.virtualAddresses ?? [],
@@ -124,13 +124,13 @@ final class NodeFitnessController {
     private func follow(_ decision: NodeFitnessEvaluator.Decision, _ fitness: ReadinessTable, at now: Instant) {
         let subject = "postponed move"
         switch decision {
-        case .stay: dataPlane.reportExtension.resolveProblem(subject)
+        case .stay: dataPlane.vitals.resolveProblem(subject)
         case .handOver(let nextHolder):
-            dataPlane.reportExtension.resolveProblem(subject)
+            dataPlane.vitals.resolveProblem(subject)
             handOver(to: nextHolder, fitness, at: now)
         case .postpone(let nextHolder, let backoff):
             let name = fitness.name(nextHolder)
-            dataPlane.reportExtension.recordProblem(
+            dataPlane.vitals.recordProblem(
                 subject, .degraded,
                 summary: "it keeps the virtual addresses, although \(name) can serve clients better",
                 effect:
@@ -156,7 +156,7 @@ final class NodeFitnessController {
         let clientTrust: Set<String> = Set(listeners.flatMap { $0.tls?.settings.clientCertificates?.paths ?? [] })
         let problems: [ClusterProblem] = fileDifferences.problems(
             with: table.differingFiles, clientTrust: clientTrust, at: now)
-        dataPlane.reportExtension.update {
+        dataPlane.vitals.update {
             $0.problems.replace(FileDifferenceTimer.subjectPrefix, with: isLeader ? problems : [])
         }
     }
@@ -174,7 +174,7 @@ final class NodeFitnessController {
                 summary: "\(local.name) cannot reach any backend of upstream \(name), but other nodes can",
                 effect: "its requests fail on \(local.name)", command: "gwnode backend list", since: .now())
         }
-        dataPlane.reportExtension.record(
+        dataPlane.vitals.record(
             .unreachableUpstream, count: isPersistent ? dampened.unreachableUpstreams(from: local.id).count : 0,
             problems: problems, replacing: Self.subjectPrefix)
     }

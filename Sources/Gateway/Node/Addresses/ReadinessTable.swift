@@ -13,7 +13,7 @@ package struct ReadinessTable {
     private(set) var checked: Set<NodeID> = []
     /// The nodes that could take over: eligible voters that are not drained and have health-checked the backends.
     package private(set) var candidates: Set<NodeID> = []
-    private var reports: [NodeID: NodeReportExtension]
+    private var reports: [NodeID: NodeVitals]
     private let eligibility: LeaderEligibility
     private let directory: MemberDirectory
 
@@ -28,10 +28,10 @@ package struct ReadinessTable {
         of view: ClusterStateView, _ reach: UpstreamReachability, _ node: NodeConfiguration,
         _ dataPlane: DataPlaneState, at now: Instant
     ) {
-        let local: NodeReportExtension = dataPlane.reportExtension.current
+        let local: NodeVitals = dataPlane.vitals.current
         directory = MemberDirectory(of: view, node)
         eligibility = LeaderEligibility(of: view, local: local)
-        reports = view.reachableReports(at: now).filter { id, _ in view.lastReports[id]?.hasExtension == true }
+        reports = view.reachableReports(at: now).filter { id, _ in view.lastReports[id]?.hasVitals == true }
         reports[node.node.id] = local
         // Followers try to watch Kubernetes only when the leader cannot, and must then show that they can.
         let needsWatcher: Bool = view.raft.leader.flatMap { reports[$0]?.canWatchKubernetes } == false
@@ -48,14 +48,14 @@ package struct ReadinessTable {
 
     /// The nodes that have just started, and have yet to show that they serve as well as the others.
     package var unproven: Set<NodeID> {
-        let starting: [NodeID: NodeReportExtension] = reports.filter {
+        let starting: [NodeID: NodeVitals] = reports.filter {
             $0.value.portProbes.isStarting
         }
         if starting.isEmpty { return [] }
         let results: [ClientPortProbes.Result] = reports.values.flatMap(\.portProbes.results)
         let services: Set<SocketAddress> = Set(results.map(\.service))
         let best: NodeImpairments.Severity? = nodes.filter { candidates.contains($0.key) }.map(\.value.severity).min()
-        let doubtful: [NodeID: NodeReportExtension] = starting.filter { id, report in
+        let doubtful: [NodeID: NodeVitals] = starting.filter { id, report in
             if let best, let own = nodes[id]?.severity, best < own { return true }
             return report.portProbes.rounds == 0 || services.contains { results.isReachedOnlyElsewhere($0, than: id) }
         }

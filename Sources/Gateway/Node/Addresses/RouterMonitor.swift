@@ -11,13 +11,13 @@ struct RouterMonitor {
     private static let pausePerListingTime: UInt64 = 100
 
     private let namedRouters: [IPAddress]
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private var gateways: [DefaultGateway] = []
     private var nextListing: Instant = .zero
     /// Keyed by the first virtual address of each network.
     private var streaks: [IPAddress: ProbeStreak] = [:]
 
-    init?(_ node: NodeConfiguration, _ report: LocalNodeReportExtension) {
+    init?(_ node: NodeConfiguration, _ report: LocalNodeVitals) {
         guard case .netlink(_, let probe) = node.virtualAddress else { return nil }
         namedRouters = probe
         self.report = report
@@ -30,7 +30,7 @@ struct RouterMonitor {
         streaks = [:]
         var affected: [IPAddress] = []
         var problems: [ClusterProblem] = []
-        for network in networks.prefix(NodeReportExtension.maxProbedNetworks) {
+        for network in networks.prefix(NodeVitals.maxProbedNetworks) {
             let key: IPAddress = network.addresses[0]
             let outcome: NeighbourProbe.Outcome = NeighbourProbe.routerOutcome(
                 in: network, named: namedRouters, gateways: gateways, present: present)

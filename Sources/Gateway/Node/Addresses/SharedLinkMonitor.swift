@@ -9,11 +9,11 @@ import VirtualIP
 struct SharedLinkMonitor {
     private static let subjectPrefix: String = "link of "
 
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     /// Keyed by the first virtual address of each network.
     private var streaks: [IPAddress: ProbeStreak] = [:]
 
-    init?(_ node: NodeConfiguration, _ report: LocalNodeReportExtension) {
+    init?(_ node: NodeConfiguration, _ report: LocalNodeVitals) {
         guard case .netlink = node.virtualAddress else { return nil }
         self.report = report
     }
@@ -24,7 +24,7 @@ struct SharedLinkMonitor {
         streaks = [:]
         var affected: [IPAddress] = []
         var problems: [ClusterProblem] = []
-        for network in networks.prefix(NodeReportExtension.maxProbedNetworks) {
+        for network in networks.prefix(NodeVitals.maxProbedNetworks) {
             guard let own = network.own, !raftAddresses.contains(where: network.contains),
                 let held = network.addresses.first(where: heldElsewhere.contains)
             else { continue }

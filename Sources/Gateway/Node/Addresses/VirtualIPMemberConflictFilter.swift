@@ -12,19 +12,19 @@ package final class VirtualIPMemberConflictFilter {
 
     private let node: NodeConfiguration
     private let view: SharedClusterStateView
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     private let serve: (_ addresses: [IPAddress], _ ports: ServedPorts) -> Void
     private var configured: (addresses: [IPAddress], ports: ServedPorts)?
     private var directory: MemberDirectory?
     private var accepted: [IPAddress] = []
 
     package init(
-        node: NodeConfiguration, view: SharedClusterStateView, reportExtension: LocalNodeReportExtension,
+        node: NodeConfiguration, view: SharedClusterStateView, vitals: LocalNodeVitals,
         serve: @escaping (_ addresses: [IPAddress], _ ports: ServedPorts) -> Void
     ) {
         self.node = node
         self.view = view
-        self.reportExtension = reportExtension
+        self.vitals = vitals
         self.serve = serve
     }
 
@@ -61,10 +61,10 @@ package final class VirtualIPMemberConflictFilter {
             return false
         }
         for problem in problems
-        where !reportExtension.current.problems.all.contains(where: { $0.subject == problem.subject }) {
+        where !vitals.current.problems.all.contains(where: { $0.subject == problem.subject }) {
             Log.error("vip: \(problem.summary)")
         }
-        reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+        vitals.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
         return accepted
     }
 }

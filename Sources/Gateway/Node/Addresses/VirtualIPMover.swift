@@ -32,7 +32,7 @@ final class VirtualIPMover: Sendable {
     private let raft: RaftNode<GatewayRaftApplication>
     private let workers: WorkerPool
     private let view: SharedClusterStateView
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     /// Nil if connection migration is disabled or unsupported.
     private let exporter: ConnectionExporter?
     /// Nil if connections must leave with their addresses.
@@ -44,7 +44,7 @@ final class VirtualIPMover: Sendable {
     init(
         _ node: NodeConfiguration, _ ownership: AddressOwnershipDriver, raft: RaftNode<GatewayRaftApplication>,
         workers: WorkerPool, view: SharedClusterStateView, migration: ConnectionMigration?,
-        forwarder: RoutedPacketForwarder?, reportExtension: LocalNodeReportExtension
+        forwarder: RoutedPacketForwarder?, vitals: LocalNodeVitals
     ) throws(SystemError) {
         (exporter, connections) = (migration?.exporter, migration?.forwarder)
         settings = PlannedMove.Settings(
@@ -57,7 +57,7 @@ final class VirtualIPMover: Sendable {
         self.workers = workers
         self.view = view
         self.forwarder = forwarder
-        self.reportExtension = reportExtension
+        self.vitals = vitals
         // An offer has at most 512 chunks, each of which is acknowledged.
         mailbox = try Mailbox(capacity: 1024)
         viewChanged = try WakeEvent()
@@ -114,7 +114,7 @@ final class VirtualIPMover: Sendable {
             var run = Run(move: PlannedMove(purpose, id: .random(in: 1 ... .max), settings))
             while run.move.phase != .ended { turn(&run) }
             if case .leadership = purpose, view.current?.raft.role == .leader {
-                reportExtension.update { report in report.failedTransfers += 1 }
+                vitals.update { report in report.failedTransfers += 1 }
             }
         }
     }
@@ -230,7 +230,7 @@ extension RaftNode<GatewayRaftApplication> {
         if status?.peers.first(where: { $0.id == node })?.usesPlaintext != false {
             return "their keys need TLS between the nodes; run `gwnode members secure`"
         }
-        let peer: NodeReportExtension? = view.current?.lastReports[node]?.reportExtension
+        let peer: NodeVitals? = view.current?.lastReports[node]?.vitals
         if peer?.adoptsTLS == true, peer?.sessionKey != nil { return nil }
         return
             "node \(node) cannot continue them; it has just started, or leaves records to libssl as in FIPS mode"

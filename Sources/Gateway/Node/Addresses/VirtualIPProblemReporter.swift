@@ -11,7 +11,7 @@ final class VirtualIPProblemReporter: Sendable {
     private static let pastClaimSubject: String = "failed claim"
 
     private let node: String
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     /// The virtual addresses that this node failed to claim on its last attempt. Their number is reported to the peers,
     /// because another node may be able to hold them.
     private let refused = Lock<Set<IPAddress>>([])
@@ -19,9 +19,9 @@ final class VirtualIPProblemReporter: Sendable {
     /// The addresses that cannot be released, which count as refused only while that lasts.
     private let stuck = Lock<Set<IPAddress>>([])
 
-    init(node: String, _ reportExtension: LocalNodeReportExtension) {
+    init(node: String, _ vitals: LocalNodeVitals) {
         self.node = node
-        self.reportExtension = reportExtension
+        self.vitals = vitals
     }
 
     /// Replaces the virtual address problems shown in the cluster status with the complete current list. May be called
@@ -33,22 +33,22 @@ final class VirtualIPProblemReporter: Sendable {
         let recovered: Set<IPAddress> = stuck.withLock { exchange(&$0, with: unreleased) }.subtracting(unreleased)
         refused.withLock { $0 = $0.subtracting(recovered).union(lasting) }
         var problems = addressProblems.map(describe)
-        if reportExtension.current.anycastStanding ?? .withdrawn != .withdrawn {
+        if vitals.current.anycastStanding ?? .withdrawn != .withdrawn {
             for index in problems.indices {
                 problems[index].severity = .degraded
                 problems[index].effect = "the routers send its clients to the other nodes"
             }
         }
-        reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+        vitals.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
         publish()
     }
 
     func reportResetFilter(failure: SystemError?) {
         let subject = "reset filter"
-        guard let failure else { return reportExtension.resolveProblem(subject) }
+        guard let failure else { return vitals.resolveProblem(subject) }
         let summary = "cannot restore its filter for TCP resets: \(failure)"
         Log.error("vip: this node \(summary)")
-        reportExtension.recordProblem(
+        vitals.recordProblem(
             subject, .degraded, summary: summary,
             effect: "if \(node) takes over from a failed node, open connections are reset instead of restored",
             command: "nft list ruleset")
@@ -56,8 +56,8 @@ final class VirtualIPProblemReporter: Sendable {
 
     func reportForwardingRules(failure: SystemError?) {
         let subject = "forwarding rules"
-        guard let failure else { return reportExtension.resolveProblem(subject) }
-        reportExtension.recordProblem(
+        guard let failure else { return vitals.resolveProblem(subject) }
+        vitals.recordProblem(
             subject, .warning, summary: "cannot restore its forwarding rules: \(failure)",
             effect: "a move to or from \(node) ends the connections that cannot migrate", command: "nft list ruleset")
     }
@@ -75,14 +75,14 @@ final class VirtualIPProblemReporter: Sendable {
         let addresses = refused.withLock { $0 }.union(stuck.withLock { $0 }).sorted { $0.description < $1.description }
         let impairment: NodeImpairment = NodeImpairment(
             .failedClaim, count: addresses.count, addresses: addresses, command: "gwnode leader transfer --to \(node)")
-        reportExtension.update { $0.impairments.set(impairment) }
-        let isExplained: Bool = reportExtension.current.problems.all.contains {
+        vitals.update { $0.impairments.set(impairment) }
+        let isExplained: Bool = vitals.current.problems.all.contains {
             $0.subject.hasPrefix(Self.subjectPrefix)
         }
         guard let first = addresses.first, !isExplained else {
-            return reportExtension.resolveProblem(Self.pastClaimSubject)
+            return vitals.resolveProblem(Self.pastClaimSubject)
         }
-        reportExtension.recordProblem(
+        vitals.recordProblem(
             Self.pastClaimSubject, .warning, summary: "\(node) could not take \(first) when it last tried",
             effect: "it does not count as a standby until it has held the address", command: impairment.command)
     }

@@ -52,15 +52,15 @@ final class AdminAccessController {
         }
         guard problem != certificateProblem else { return }
         certificateProblem = problem
-        guard let problem else { return context.dataPlane.reportExtension.resolveProblem(Self.certificateSubject) }
+        guard let problem else { return context.dataPlane.vitals.resolveProblem(Self.certificateSubject) }
         Log.warning("admin: \(problem)")
-        context.dataPlane.reportExtension.recordProblem(
+        context.dataPlane.vitals.recordProblem(
             Self.certificateSubject, .warning, summary: problem,
             effect: "other machines cannot use this node's admin API once the loaded certificate has expired")
     }
 
     private func report(expiring tokens: [(name: String, expiry: WallTime)]) {
-        let report = context.dataPlane.reportExtension
+        let report = context.dataPlane.vitals
         guard let first = tokens.first else { return report.resolveProblem(Self.tokenSubject) }
         let others = tokens.count > 1 ? ", and \(tokens.count - 1) more within a week" : ""
         report.recordProblem(

@@ -13,7 +13,7 @@ final class ACMECertificateController {
     private static let proposalTimeout = Nanoseconds.seconds(2)
 
     private let view: SharedClusterStateView
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     private let keys: EncryptionKeyController
     private let propose: AutomaticProposal
     private let tasks: ACMETaskRunner
@@ -22,12 +22,12 @@ final class ACMECertificateController {
     private var hasNames = false
 
     init(
-        view: SharedClusterStateView, reportExtension: LocalNodeReportExtension, keys: EncryptionKeyController,
+        view: SharedClusterStateView, vitals: LocalNodeVitals, keys: EncryptionKeyController,
         tasks: ACMETaskRunner,
         propose: @escaping AutomaticProposal
     ) {
         self.view = view
-        self.reportExtension = reportExtension
+        self.vitals = vitals
         self.keys = keys
         self.tasks = tasks
         self.propose = propose
@@ -62,14 +62,14 @@ final class ACMECertificateController {
         for (id, outcome) in tasks.takeOutcomes() { manager.complete(id, with: outcome) }
         manager.update(inputs, key: key).forEach(perform)
         let problems = key == nil ? [] : manager.problems(inputs)
-        reportExtension.update { $0.problems.replace(ACMEManager.problemPrefix, with: problems) }
+        vitals.update { $0.problems.replace(ACMEManager.problemPrefix, with: problems) }
     }
 
     private func challengeMarks(_ view: ClusterStateView) -> [NodeID: UInt64?] {
-        var marks: [NodeID: UInt64?] = [view.raft.id: reportExtension.current.acmeChallengeMark]
+        var marks: [NodeID: UInt64?] = [view.raft.id: vitals.current.acmeChallengeMark]
         for node in view.connected + view.raft.membership.voters where node != view.raft.id {
             let report = view.connected.contains(node) ? view.lastReports[node] : nil
-            marks.updateValue(report?.reportExtension.acmeChallengeMark, forKey: node)
+            marks.updateValue(report?.vitals.acmeChallengeMark, forKey: node)
         }
         return marks
     }

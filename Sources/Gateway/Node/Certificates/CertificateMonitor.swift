@@ -65,7 +65,7 @@ struct CertificateMonitor {
         let coverage: CertificateCoverage = listeners.coverage
         let uncovered: [ClusterProblem] = coverage.problem.map { [$0] } ?? []
         logNew(problems.map(\.problem) + uncovered)
-        let report: LocalNodeReportExtension = dataPlane.reportExtension
+        let report: LocalNodeVitals = dataPlane.vitals
         // An expiry must not move the addresses to a node whose clock is merely behind.
         let failures: Int = ofClients.count { $0.failsClients && ($0.isUnusable || !hasClockSkew) }
         report.record(

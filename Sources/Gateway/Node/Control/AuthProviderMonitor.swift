@@ -8,10 +8,10 @@ struct AuthProviderMonitor {
     private static let subjectPrefix = "auth provider "
 
     private let workers: WorkerPool
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private var reported: [ClusterProblem] = []
 
-    init(_ workers: WorkerPool, _ report: LocalNodeReportExtension) {
+    init(_ workers: WorkerPool, _ report: LocalNodeVitals) {
         self.workers = workers
         self.report = report
     }

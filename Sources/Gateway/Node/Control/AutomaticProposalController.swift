@@ -34,7 +34,7 @@ final class AutomaticProposalController {
     /// the replicated state again.
     private var applied: LogIndex?
     private var reportSchedule = NodeReportScheduler()
-    private var extensionSchedule: ReportExtensionSchedule = ReportExtensionSchedule()
+    private var vitalsSchedule: NodeVitalsSchedule = NodeVitalsSchedule()
     private var handover = DrainHandoverTimer()
     private var addressHolder: AddressHolderRecorder
     private var ticketKeySchedule = TicketKeyRotationSchedule()
@@ -75,7 +75,7 @@ final class AutomaticProposalController {
     func update() {
         guard let view = context.view.current else { return }
         publishReport(view, at: .now())
-        publishReportExtension(view, at: .now())
+        publishVitals(view, at: .now())
         let others = MemberDirectory(of: view, node).members.map(\.id).filter { $0 != node.node.id }
         absences.update(for: others, present: view.connected, now: .now())
         updateRegistrationLeases(view, at: .now())
@@ -106,14 +106,14 @@ final class AutomaticProposalController {
         if reportSchedule.recordIfWorthSending(report, at: now) { context.raft.publish(info: report.encoded()) }
     }
 
-    private func publishReportExtension(_ view: ClusterStateView, at now: Instant) {
+    private func publishVitals(_ view: ClusterStateView, at now: Instant) {
         let hasHandedOver = handover.update(
             isDrained: view.state.drained.contains(node.node.id), holdsAddresses: !view.heldAddresses.isEmpty, at: now)
-        dataPlane.reportExtension.update { [sessionKey = dataPlane.sessionKeyring.publicKey(at: now)] in
+        dataPlane.vitals.update { [sessionKey = dataPlane.sessionKeyring.publicKey(at: now)] in
             ($0.hasHandedOver, $0.sessionKey) = (hasHandedOver, sessionKey)
         }
-        let report = dataPlane.reportExtension.current
-        guard extensionSchedule.recordIfDue(report, openedConnections: view.openedConnections, at: now) else { return }
+        let report = dataPlane.vitals.current
+        guard vitalsSchedule.recordIfDue(report, openedConnections: view.openedConnections, at: now) else { return }
         let message = report.encoded(wallTime: .now())
         for peer in view.connected { context.raft.send(peerMessage: message, to: peer) }
     }
@@ -163,11 +163,11 @@ final class AutomaticProposalController {
     private func seedCommand(_ view: ClusterStateView, isLeader: Bool) -> ClusterStateCommand? {
         let subject: String = "first configuration"
         guard isLeader, view.state.configuration == nil, let seed = context.seed else {
-            dataPlane.reportExtension.resolveProblem(subject)
+            dataPlane.vitals.resolveProblem(subject)
             return nil
         }
         if let problem = seed.unsafeSetting {
-            dataPlane.reportExtension.recordProblem(
+            dataPlane.vitals.recordProblem(
                 subject, .outage, summary: "cannot apply \(seed.path): line \(problem.line): \(problem.message)",
                 effect: "clients get no response; \(problem.hint)", command: "gwnode config apply \(seed.path)")
             return nil
@@ -175,11 +175,11 @@ final class AutomaticProposalController {
         let gate: LevelGate = LevelGate(view.state, view.memberReleases(node), sensitiveSettings: [])
         let admission: LevelGate.Admission = gate.admit(seed.command, needing: seed.levelRequirement)
         if case .refuse(let refusal) = admission {
-            dataPlane.reportExtension.recordProblem(
+            dataPlane.vitals.recordProblem(
                 subject, .outage, summary: "cannot apply \(seed.path): \(refusal)", effect: "clients get no response")
             return nil
         }
-        dataPlane.reportExtension.resolveProblem(subject)
+        dataPlane.vitals.resolveProblem(subject)
         // `LevelController` raises the level of a cluster without a configuration.
         guard case .propose(let command) = admission, !view.state.lacksStickySecret else { return nil }
         return command

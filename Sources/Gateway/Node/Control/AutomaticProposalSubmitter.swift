@@ -19,16 +19,16 @@ final class AutomaticProposalSubmitter: Sendable {
 
     private let raft: RaftNode<GatewayRaftApplication>
     private let view: SharedClusterStateView
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     private let problemExpiry = Lock<Instant?>(nil)
 
     init(
         _ raft: RaftNode<GatewayRaftApplication>, _ view: SharedClusterStateView,
-        _ reportExtension: LocalNodeReportExtension
+        _ vitals: LocalNodeVitals
     ) {
         self.raft = raft
         self.view = view
-        self.reportExtension = reportExtension
+        self.vitals = vitals
     }
 
     @Sendable func propose(_ command: ClusterStateCommand, timeout: Nanoseconds, done: @escaping @Sendable () -> Void) {
@@ -53,7 +53,7 @@ final class AutomaticProposalSubmitter: Sendable {
         problemExpiry.withLock { expiry in
             guard let end = expiry, end <= .now() else { return }
             expiry = nil
-            reportExtension.resolveProblem(Self.subject)
+            vitals.resolveProblem(Self.subject)
         }
     }
 
@@ -62,7 +62,7 @@ final class AutomaticProposalSubmitter: Sendable {
         problemExpiry.withLock { expiry in
             if expiry == nil { Log.error("raft: \(what)") }
             expiry = .now() + Self.problemLifetime
-            reportExtension.recordProblem(
+            vitals.recordProblem(
                 Self.subject, .degraded, summary: what, effect: "the nodes continue without this change")
         }
     }

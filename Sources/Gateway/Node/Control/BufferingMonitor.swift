@@ -7,14 +7,14 @@ import VirtualIP
 /// Reports a problem while buffered bodies cannot be written to disk. Confined to the control thread.
 struct BufferingMonitor {
     private let storage: BufferStorage
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     private var isInUse = false
     private var nextCheck = Instant.zero
     private var reportedSummary: String?
 
-    init(_ storage: BufferStorage, _ reportExtension: LocalNodeReportExtension) {
+    init(_ storage: BufferStorage, _ vitals: LocalNodeVitals) {
         self.storage = storage
-        self.reportExtension = reportExtension
+        self.vitals = vitals
     }
 
     mutating func adopt(_ configuration: GatewayConfiguration) {
@@ -33,7 +33,7 @@ struct BufferingMonitor {
         let cannotBuffer = isInUse && storage.hasDiskFailed(at: now)
         // A node whose routes have not asked for buffering needs no disk, so its failure is only logged.
         let problems = isInUse ? problem.map { [$0] } ?? [] : []
-        reportExtension.record(
+        vitals.record(
             .cannotBuffer, count: cannotBuffer ? 1 : 0, problems: problems,
             replacing: ClusterProblem.bufferingSubject)
         guard problem?.summary != reportedSummary else { return }

@@ -21,7 +21,7 @@ package final class CachePeerTracker {
     package func nodes(in view: ClusterStateView) -> CachePeers {
         let addresses = addresses()
         let members = Set(view.connected).subtracting([localID]).compactMap { node -> CachePeers.Member? in
-            guard let secret = view.lastReports[node]?.reportExtension.cacheSecret,
+            guard let secret = view.lastReports[node]?.vitals.cacheSecret,
                 let address = addresses[node], let client = client(of: node, secret)
             else { return nil }
             return CachePeers.Member(id: node.number, address: address, tlsClient: client)

@@ -41,11 +41,11 @@ struct CheckProgramMonitor {
         }
         let affected: [IPAddress] = addresses(needingOneOf: Set(missing.keys))
         let usable = node.checkPrograms.keys.filter { missing[$0] == nil }.sorted()
-        dataPlane.reportExtension.update { report in
+        dataPlane.vitals.update { report in
             report.checkPrograms = usable
             report.impairments.set(NodeImpairment(.cannotCheckNeeds, count: affected.count, addresses: affected))
         }
-        dataPlane.reportExtension.record(.missingCheckProgram, problems: problems, replacing: Self.subjectPrefix)
+        dataPlane.vitals.record(.missingCheckProgram, problems: problems, replacing: Self.subjectPrefix)
     }
 
     private func addresses(needingOneOf names: Set<String>) -> [IPAddress] {

@@ -8,7 +8,7 @@ import VirtualIP
 /// Opens and closes the sockets on which the workers accept clients. Confined to the control thread.
 package final class ClientListenerController {
     private let workers: WorkerPool
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private var openListeners: [ListenAddressSet.Endpoint: ListenerID] = [:]
     private var wanted: Set<ListenAddressSet.Endpoint> = []
     private var failedListeners: Set<ListenAddressSet.Endpoint> = [] {
@@ -20,7 +20,7 @@ package final class ClientListenerController {
         }
     }
 
-    package init(_ workers: WorkerPool, _ report: LocalNodeReportExtension) {
+    package init(_ workers: WorkerPool, _ report: LocalNodeVitals) {
         self.workers = workers
         self.report = report
     }

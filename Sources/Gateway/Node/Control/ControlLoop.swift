@@ -62,7 +62,7 @@ final class ControlLoop {
     /// Creates the controllers. Call this on the control thread, to which they are confined.
     init(_ context: NodeContext, _ reporter: NodeStatusReporter, _ admin: AdminListeners) {
         let (node, view, state) = (context.configuration, context.view, context.dataPlane)
-        let (raft, mover, report) = (context.raft, context.mover, state.reportExtension)
+        let (raft, mover, report) = (context.raft, context.mover, state.vitals)
         let wake: @Sendable () -> Void = { context.events.post(.perform {}) }
         report.onUrgentChange(wake)
         let names = DNSController(context.names, state)
@@ -72,7 +72,7 @@ final class ControlLoop {
         proposer = AutomaticProposalSubmitter(raft, view, report)
         proposals = AutomaticProposalController(
             context, reporter, proposer, names: names, kubernetes: kubernetes, issuerKeys: issuerKeys)
-        addresses = VirtualIPMemberConflictFilter(node: node, view: view, reportExtension: report) { addresses, ports in
+        addresses = VirtualIPMemberConflictFilter(node: node, view: view, vitals: report) { addresses, ports in
             context.descriptorStore?.addresses = Set(addresses)
             let networks = state.configuration?.addressNetworks ?? [:]
             raft.perform { $0.serve(addresses: addresses, networks: networks, ports: ports) }
@@ -81,7 +81,7 @@ final class ControlLoop {
             node, configPath: context.configPath, state, context.encryptionKeys, propose: proposer.propose,
             send: { raft.send(peerMessage: $0, to: $1) })
         certificates = ACMECertificateController(
-            view: view, reportExtension: report, keys: encryption, tasks: ACMETaskRunner(node) { wake() },
+            view: view, vitals: report, keys: encryption, tasks: ACMETaskRunner(node) { wake() },
             propose: proposer.propose)
         let anycast = AnycastController(node: node, view: view, dataPlane: state, mover: mover)
         dataPlane = DataPlaneController(

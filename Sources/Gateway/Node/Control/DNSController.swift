@@ -150,9 +150,9 @@ package final class DNSController {
             Log.warning("names: \(problem.summary); \(problem.effect)", [.event("name-failed")])
         }
         knownFailing = Set(problems.map(\.subject))
-        dataPlane.reportExtension.update { reportExtension in
-            reportExtension.dnsReports = names
-            reportExtension.problems.replace(DNSResolutionStatus.subjectPrefix, with: problems)
+        dataPlane.vitals.update { vitals in
+            vitals.dnsReports = names
+            vitals.problems.replace(DNSResolutionStatus.subjectPrefix, with: problems)
         }
     }
 

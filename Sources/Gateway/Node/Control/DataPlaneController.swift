@@ -91,14 +91,14 @@ package final class DataPlaneController {
         self.onConfigurationAdopted = onConfigurationAdopted
         loader = ServedConfigurationLoader(node, dataPlane)
         secrets = SecretController(dataPlane)
-        listeners = ClientListenerController(workers, dataPlane.reportExtension)
+        listeners = ClientListenerController(workers, dataPlane.vitals)
         certificates = DataPlaneCertificates(node, dataPlane) { [listeners] settings in
             listeners.apply(settings)
             dataPlane.withState { $0.settings = settings }
         }
-        monitors = DataPlaneMonitors(node, workers, dataPlane.reportExtension)
+        monitors = DataPlaneMonitors(node, workers, dataPlane.vitals)
         checkPrograms = CheckProgramMonitor(node, dataPlane)
-        refusedBackends = RefusedBackendReporter(dataPlane.reportExtension)
+        refusedBackends = RefusedBackendReporter(dataPlane.vitals)
     }
 
     /// The time at which `update` must run again, to parse a postponed configuration or to stop waiting for a quorum.
@@ -156,7 +156,7 @@ package final class DataPlaneController {
         if base != nil { dataPlane.withState { $0.openListenerCount = listeners.openCount } }
         // The CA may connect as soon as the leader has this mark.
         if challengeRoutes.isComplete {
-            dataPlane.reportExtension.update { $0.acmeChallengeMark = served.certificates.challengeMark }
+            dataPlane.vitals.update { $0.acmeChallengeMark = served.certificates.challengeMark }
         }
         purge(view.state.cachePurges)
         if loader.nextDeadline == .distantFuture { inForceThrough = view.servedThrough }

@@ -8,7 +8,7 @@ import Proxy
 struct DataPlaneMonitors {
     private let isWitness: Bool
     private let workers: WorkerPool
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private var sockets: SocketShortageMonitor = SocketShortageMonitor()
     private var authProviders: AuthProviderMonitor
     private var buffering: BufferingMonitor
@@ -17,7 +17,7 @@ struct DataPlaneMonitors {
     private var traceExport: TraceExportMonitor
     private var unavailableFiles: UnavailableFileMonitor
 
-    init(_ node: NodeConfiguration, _ workers: WorkerPool, _ report: LocalNodeReportExtension) {
+    init(_ node: NodeConfiguration, _ workers: WorkerPool, _ report: LocalNodeVitals) {
         isWitness = node.isWitness
         (self.workers, self.report) = (workers, report)
         authProviders = AuthProviderMonitor(workers, report)

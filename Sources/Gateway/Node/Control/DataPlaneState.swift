@@ -72,7 +72,7 @@ package final class DataPlaneState: Sendable {
     let engine: Lock<IOEngineKind> = Lock(.epoll)
     /// The additional status, such as current problems, that this node sends to its peers alongside its regular status
     /// report.
-    package let reportExtension = LocalNodeReportExtension(pid: getpid())
+    package let vitals = LocalNodeVitals(pid: getpid())
     let sessionKeyring = SessionKeyring()
     let encryptionKeys = SharedEncryptionKeyring()
 
@@ -293,7 +293,7 @@ package final class DataPlaneState: Sendable {
             } else if view.raft.hasQuorum, view.holdsAllAddresses {
                 .soleHolderWithoutLog
             } else {
-                .withoutQuorum(holdsAddresses: reportExtension.current.holdsAloneSince != nil)
+                .withoutQuorum(holdsAddresses: vitals.current.holdsAloneSince != nil)
             }
         return withState { state in
             let before = state.failover.selected

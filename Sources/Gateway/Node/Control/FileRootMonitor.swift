@@ -24,14 +24,14 @@ final class FileRootMonitor {
     private static let timeout = Nanoseconds.seconds(10)
 
     private let workers: WorkerPool
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private let check = SharedCheck()
     /// The fallbacks of the routes, by root.
     private var roots: [String: Set<String>] = [:]
     private var nextCheck = Instant.zero
     private var reported: Set<String> = []
 
-    init(_ workers: WorkerPool, _ report: LocalNodeReportExtension) {
+    init(_ workers: WorkerPool, _ report: LocalNodeVitals) {
         self.workers = workers
         self.report = report
     }

@@ -36,7 +36,7 @@ struct HostNameMonitor {
 
     /// The names share one problem, because they usually fail together.
     private func report(_ failures: [HostAddressCache.Failure]) {
-        let report = context.dataPlane.reportExtension
+        let report = context.dataPlane.vitals
         guard let worst = failures.first(where: { !$0.hasAddresses }) ?? failures.first else {
             return report.resolveProblem(Self.subject)
         }

@@ -27,7 +27,7 @@ package final class KubernetesController {
     private var localProblem: String?
     private var health: KubernetesWatchHealth = KubernetesWatchHealth()
     private var isCandidate: Bool = false
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private var replicated = KubernetesEndpoints()
     private var pendingChange: KubernetesEndpointsChange?
     private var nextProposal = Instant.zero
@@ -36,7 +36,7 @@ package final class KubernetesController {
     private(set) var endpoints = KubernetesEndpoints()
 
     /// - Parameter wake: Makes the control thread call `update`.
-    package init(_ node: NodeConfiguration, _ report: LocalNodeReportExtension, wake: @escaping @Sendable () -> Void) {
+    package init(_ node: NodeConfiguration, _ report: LocalNodeVitals, wake: @escaping @Sendable () -> Void) {
         self.node = node
         self.wake = wake
         self.report = report
@@ -64,7 +64,7 @@ package final class KubernetesController {
             (watchers, discovery, nextCheck) = ([:], KubernetesDiscovery(), .zero)
         }
         let wasCandidate = isCandidate
-        isCandidate = health.isFailing || view?.leaderReportExtension?.canWatchKubernetes == false
+        isCandidate = health.isFailing || view?.leaderVitals?.canWatchKubernetes == false
         let isCheckDue = now >= nextCheck || isCandidate != wasCandidate
         if isCheckDue {
             nextCheck = now + Self.checkInterval

@@ -10,10 +10,10 @@ struct KubernetesProblemReporter {
     /// A node reports a limited number of problems, and those of Kubernetes must not push out the others.
     private static let maxProblems = 8
 
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private var summaries: Set<String> = []
 
-    init(_ report: LocalNodeReportExtension) { self.report = report }
+    init(_ report: LocalNodeVitals) { self.report = report }
 
     /// - Parameter severity: The severity of a failure to watch.
     mutating func update(

@@ -15,7 +15,7 @@ final class MembershipController {
     private let view: SharedClusterStateView
     private let raft: RaftNode<GatewayRaftApplication>
     private let mover: VirtualIPMover
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private var unreachable = UnreachablePeerTracker(startedAt: .now())
     /// Receives the resolved Raft addresses of the other nodes.
     private let setPeers: ([SocketAddress]) -> Void
@@ -40,7 +40,7 @@ final class MembershipController {
 
     init(
         node: NodeConfiguration, view: SharedClusterStateView, raft: RaftNode<GatewayRaftApplication>,
-        mover: VirtualIPMover, report: LocalNodeReportExtension,
+        mover: VirtualIPMover, report: LocalNodeVitals,
         setPeers: @escaping ([SocketAddress]) -> Void
     ) {
         self.node = node
@@ -89,7 +89,7 @@ final class MembershipController {
         else { return }
         if case .change(.remove(let node)) = step, heard.contains(node),
             RemovalDelay.applies(
-                ownedConnections: view.lastReports[node]?.reportExtension.forwarding?.ownedConnections,
+                ownedConnections: view.lastReports[node]?.vitals.forwarding?.ownedConnections,
                 sinceRequest: now - leaving.since, sinceHandover: now - lastHandover)
         {
             return

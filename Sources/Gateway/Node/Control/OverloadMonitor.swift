@@ -8,14 +8,14 @@ struct OverloadMonitor {
     private static let interval: Nanoseconds = .seconds(2)
 
     private let workers: WorkerPool
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     /// The number of processors that the workers can keep busy.
     private let processors: Double
     private var problems: OverloadProblems = OverloadProblems()
     private var loggedEffects: Set<String> = []
     private var lastSample: (time: Instant, cpuTime: Nanoseconds) = (.zero, .zero)
 
-    init(_ workers: WorkerPool, _ report: LocalNodeReportExtension) {
+    init(_ workers: WorkerPool, _ report: LocalNodeVitals) {
         self.workers = workers
         self.report = report
         processors = min(

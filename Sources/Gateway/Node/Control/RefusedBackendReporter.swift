@@ -7,10 +7,10 @@ import State
 struct RefusedBackendReporter {
     private static let subjectPrefix = "grant "
 
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private var reported: [RefusedBackend] = []
 
-    init(_ report: LocalNodeReportExtension) { self.report = report }
+    init(_ report: LocalNodeVitals) { self.report = report }
 
     mutating func update(_ refused: [RefusedBackend]) {
         guard refused != reported else { return }

@@ -80,7 +80,7 @@ final class RollbackController {
         for peer in peers { refusedSince[peer.id] = peer.isRolledBack ? refusedSince[peer.id] ?? now : nil }
         let refused: [NodeID] = peers.map(\.id).filter { now - (refusedSince[$0] ?? now) >= Self.adviceDelay }
         let problems = advice.problems(intactNode: verdict?.intactNode, rolledBackPeers: refused, at: .now())
-        context.dataPlane.reportExtension.update { $0.problems.replace(RollbackAdvice.subject, with: problems) }
+        context.dataPlane.vitals.update { $0.problems.replace(RollbackAdvice.subject, with: problems) }
     }
 
     /// A refused node still hears the leader. Only a linearizable read proves that it is accepted and has every commit.

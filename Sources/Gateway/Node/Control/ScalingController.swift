@@ -131,7 +131,7 @@ final class ScalingController {
                 effect: "requests may wait or fail; check that the scaling hook starts backends and replaces dead ones",
                 command: "gwnode backend list", since: .now())
         }
-        context.dataPlane.reportExtension.update { report in
+        context.dataPlane.vitals.update { report in
             report.problems.replace(Self.problemPrefix, with: Array(problems.prefix(Self.maxProblems)))
         }
     }
@@ -173,7 +173,7 @@ final class ScalingController {
         let run = ScalingHookResultCommand(
             upstream: activeHook.upstream, number: activeHook.number, result: result, at: .now())
         if activeHook.isRepeated {
-            context.dataPlane.reportExtension.update { report in
+            context.dataPlane.vitals.update { report in
                 report.repeatedScalingHooks.removeAll { $0.upstream == run.upstream }
                 report.repeatedScalingHooks.append(run)
             }

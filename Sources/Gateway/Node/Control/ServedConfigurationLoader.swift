@@ -32,7 +32,7 @@ package final class ServedConfigurationLoader {
         self.node = node
         self.dataPlane = dataPlane
         lastKnown = LastKnownConfiguration(dataDirectory: node.dataDirectory)
-        unsafeSettings = UnsafeSettingReporter(node, dataPlane.reportExtension)
+        unsafeSettings = UnsafeSettingReporter(node, dataPlane.vitals)
     }
 
     /// The time at which a postponed revision can be parsed.
@@ -114,7 +114,7 @@ package final class ServedConfigurationLoader {
         }
         let displaced: [ClusterProblem] = Dictionary(grouping: files.displacedRoutes, by: \.part).values
             .map { routes in Self.problem(of: routes[0]) }.sorted { $0.subject < $1.subject }
-        dataPlane.reportExtension.update {
+        dataPlane.vitals.update {
             $0.problems.replace(Self.subjectPrefix, with: problems + violations + lockOuts + displaced)
         }
         unsafeSettings.adopt(files)

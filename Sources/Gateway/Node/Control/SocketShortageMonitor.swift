@@ -14,7 +14,7 @@ package struct SocketShortageMonitor {
     package init() {}
 
     /// - Parameter code: The errno of a refusal since the last call.
-    package mutating func update(_ report: LocalNodeReportExtension, refusal code: Int32?, at now: Instant) {
+    package mutating func update(_ report: LocalNodeVitals, refusal code: Int32?, at now: Instant) {
         guard let code else {
             if now >= reportedUntil { report.resolveProblem(Self.subject) }
             return

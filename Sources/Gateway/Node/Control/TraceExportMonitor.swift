@@ -12,13 +12,13 @@ struct TraceExportMonitor {
 
     private let exporter: SpanExporter
     private let origin: SpanExporter.Origin
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     private var collector = ""
     private var reportedFailure: String?
 
-    init(_ node: NodeConfiguration, _ exporter: SpanExporter, _ reportExtension: LocalNodeReportExtension) {
+    init(_ node: NodeConfiguration, _ exporter: SpanExporter, _ vitals: LocalNodeVitals) {
         self.exporter = exporter
-        self.reportExtension = reportExtension
+        self.vitals = vitals
         origin = SpanExporter.Origin(node: node.node.name, version: gwnodeVersion, lookUp: HostResolver.shared)
     }
 
@@ -33,10 +33,10 @@ struct TraceExportMonitor {
         let failure = exporter.failure
         guard failure != reportedFailure else { return }
         reportedFailure = failure
-        guard let failure else { return reportExtension.resolveProblem(Self.subject) }
+        guard let failure else { return vitals.resolveProblem(Self.subject) }
         let summary = "cannot send spans to the collector at \(collector): \(failure)"
         Log.warning("tracing: \(summary)")
-        reportExtension.recordProblem(
+        vitals.recordProblem(
             Self.subject, .warning, summary: summary,
             effect: "traces lack the gateway's spans; requests are not affected")
     }

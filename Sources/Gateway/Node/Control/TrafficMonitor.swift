@@ -62,7 +62,7 @@ final class TrafficMonitor: Sendable {
         let loads = state.withLock {
             $0.loadMeter.sample(configured, stats: upstreams, active: activeRequests, at: now)
         }
-        dataPlane.reportExtension.update { report in
+        dataPlane.vitals.update { report in
             report.traffic = breakdown
             report.upstreamLoads = loads
             report.servingLastResorts = lastResorts

@@ -8,10 +8,10 @@ struct UnavailableFileMonitor {
     private static let subjectPrefix = "unavailable file "
 
     private let workers: WorkerPool
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private var reported: [String] = []
 
-    init(_ workers: WorkerPool, _ report: LocalNodeReportExtension) {
+    init(_ workers: WorkerPool, _ report: LocalNodeVitals) {
         self.workers = workers
         self.report = report
     }

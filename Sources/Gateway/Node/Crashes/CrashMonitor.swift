@@ -30,7 +30,7 @@ struct CrashMonitor {
         let recent = RecentCrashes(among: context.crashes.reports, at: .now())
         let file = context.crashes.path
         let problems = [recent.problem(file: file), recent.loopProblem(file: file, at: .now())].compactMap(\.self)
-        context.dataPlane.reportExtension.update { $0.problems.replace(RecentCrashes.subject, with: problems) }
+        context.dataPlane.vitals.update { $0.problems.replace(RecentCrashes.subject, with: problems) }
         announce(recent.reports.suffix(Self.maxAnnounced))
         proposeMissingEvents()
     }

@@ -60,14 +60,14 @@ struct LevelController {
             case .members: "gwnode members list"
             case .settings: "gwnode config edit"
             }
-        context.dataPlane.reportExtension.recordProblem(
+        context.dataPlane.vitals.recordProblem(
             Self.subject, .degraded, summary: "the upgrade cannot finish: \(obstacle)",
             effect: "clients are served as before, but most changes are refused"
                 + (level < .third ? ", and no certificates are ordered" : ""),
             command: command)
     }
 
-    private func resolveProblem() { context.dataPlane.reportExtension.resolveProblem(Self.subject) }
+    private func resolveProblem() { context.dataPlane.vitals.resolveProblem(Self.subject) }
 }
 
 extension ClusterStateView {

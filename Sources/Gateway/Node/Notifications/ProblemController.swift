@@ -66,7 +66,7 @@ struct ProblemController {
             heartbeat.sendIfDue(nil)
             if let problem = heartbeat.problem { failures.append(problem) }
         }
-        context.dataPlane.reportExtension.update { report in
+        context.dataPlane.vitals.update { report in
             report.problems.replace(NotificationChannel.subjectPrefix, with: failures)
         }
     }

@@ -8,11 +8,11 @@ package struct UnsafeSettingReporter {
     private static let subjectPrefix: String = "unsafe "
 
     private let node: NodeConfiguration
-    private let report: LocalNodeReportExtension
+    private let report: LocalNodeVitals
     private var problems: [String: ClusterProblem] = [:]
     private var severity: ClusterProblem.Severity = .warning
 
-    package init(_ node: NodeConfiguration, _ report: LocalNodeReportExtension) {
+    package init(_ node: NodeConfiguration, _ report: LocalNodeVitals) {
         self.node = node
         self.report = report
     }

@@ -13,7 +13,7 @@ package final class EncryptionKeyController {
     private static let requestInterval = Nanoseconds.milliseconds(500)
 
     private let node: NodeConfiguration
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     private let shared: SharedEncryptionKeyring
     private let inbox: EncryptionKeyInbox
     private let send: (_ message: [UInt8], _ node: NodeID) -> Void
@@ -44,12 +44,12 @@ package final class EncryptionKeyController {
         propose: @escaping AutomaticProposal, send: @escaping (_ message: [UInt8], _ node: NodeID) -> Void
     ) {
         self.node = node
-        reportExtension = dataPlane.reportExtension
+        vitals = dataPlane.vitals
         shared = dataPlane.encryptionKeys
         self.inbox = inbox
         self.send = send
         proposer = EncryptionKeyProposer(author: node.node.name, propose: propose)
-        reporter = EncryptionKeyProblemReporter(configPath: configPath, reportExtension)
+        reporter = EncryptionKeyProblemReporter(configPath: configPath, vitals)
         file = FileDeadline.enforce { EncryptionKeyFile(path: node.encryptionKeyPath) }
         advertiseKeys()
     }
@@ -118,8 +118,8 @@ package final class EncryptionKeyController {
     private func makePlan(_ view: ClusterStateView) -> EncryptionKeyPlan {
         var nodes = [node.node.id: EncryptionKeyPlan.NodeKeys(main: file.key?.id, others: Set(otherKeys.keys))]
         for id in view.connected where view.raft.membership.allMembers.contains(id) {
-            guard let last = view.lastReports[id], last.reportExtension.pid == last.report.pid else { continue }
-            nodes[id] = last.reportExtension.encryptionKeys
+            guard let last = view.lastReports[id], last.vitals.pid == last.report.pid else { continue }
+            nodes[id] = last.vitals.encryptionKeys
         }
         return EncryptionKeyPlan(
             view.displayed.state, nodes: nodes, voters: Array(view.raft.membership.voters), leader: view.raft.leader)
@@ -127,7 +127,7 @@ package final class EncryptionKeyController {
 
     private func advertiseKeys() {
         let (main, others) = (file.key?.id ?? 0, otherKeys.keys.sorted())
-        reportExtension.update { ($0.encryptionKeyID, $0.otherEncryptionKeyIDs) = (main, others) }
+        vitals.update { ($0.encryptionKeyID, $0.otherEncryptionKeyIDs) = (main, others) }
     }
 
     /// Gives keys to members only, so that a removed node does not get the key that replaces the one it knows.

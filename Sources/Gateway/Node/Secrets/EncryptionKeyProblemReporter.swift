@@ -25,13 +25,13 @@ struct EncryptionKeyProblemReporter {
         }
     }
 
-    private let reportExtension: LocalNodeReportExtension
+    private let vitals: LocalNodeVitals
     /// The paths are absolute, because the operator runs the command elsewhere, and often with the PATH of sudo.
     private let importCommand: String
     private var reported: String?
 
-    init(configPath: String, _ reportExtension: LocalNodeReportExtension) {
-        self.reportExtension = reportExtension
+    init(configPath: String, _ vitals: LocalNodeVitals) {
+        self.vitals = vitals
         let nodeFile = (try? canonicalPath(configPath)) ?? configPath
         importCommand = "\(installedPath() ?? "gwnode") encryption-key import gwnode.key --config \(nodeFile)"
     }
@@ -53,7 +53,7 @@ struct EncryptionKeyProblemReporter {
         for id in missing.sorted() {
             guard let holder = plan.holders(of: id).first else { continue }
             let host = view.state.members[holder].flatMap { HostPort(parsing: $0.raft)?.host } ?? "HOST"
-            let isMain = view.lastReports[holder]?.reportExtension.encryptionKeyID == id
+            let isMain = view.lastReports[holder]?.vitals.encryptionKeyID == id
             let source = "\(host.contains(":") ? "[\(host)]" : host):\(isMain ? file.path : file.path(ofOtherKey: id))"
             return report(
                 "this node lacks the encryption key \(SealingKey.name(of: id)), which nodes share only over TLS",
@@ -79,7 +79,7 @@ struct EncryptionKeyProblemReporter {
     }
 
     mutating func clear() {
-        if reported != nil { reportExtension.resolveProblem(Self.subject) }
+        if reported != nil { vitals.resolveProblem(Self.subject) }
         reported = nil
     }
 
@@ -88,7 +88,7 @@ struct EncryptionKeyProblemReporter {
     ) {
         if reported != what, effect != .unusedKey { Log.error("secrets: \(what)") }
         reported = what
-        reportExtension.recordProblem(
+        vitals.recordProblem(
             Self.subject, effect.severity, summary: what, effect: effect.rawValue, command: command)
     }
 }

@@ -69,7 +69,7 @@ final class SecretController {
         }
         for problem in problems where !logged.contains(problem.summary) { Log.error("secrets: \(problem.summary)") }
         logged = Set(problems.map(\.summary))
-        dataPlane.reportExtension.record(
+        dataPlane.vitals.record(
             .missingEncryptionKey, count: unreadable, problems: problems, replacing: Self.subjectPrefix)
     }
 

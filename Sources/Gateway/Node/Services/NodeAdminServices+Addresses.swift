@@ -24,7 +24,7 @@ extension NodeAdminServices {
         return MemberDirectory(of: view, node).members.filter { member in
             let report =
                 member.id == node.node.id
-                ? dataPlane.reportExtension.current : view?.lastReports[member.id]?.reportExtension
+                ? dataPlane.vitals.current : view?.lastReports[member.id]?.vitals
             return report?.canHoldAddresses == true && report?.anycastStanding == nil
         }.map(\.name)
     }

@@ -200,7 +200,7 @@ extension NodeAdminServices {
     private func peersWithoutPrograms(of configuration: GatewayConfiguration) -> [String] {
         guard let view = view.current else { return [] }
         return MemberDirectory(of: view, node).members.flatMap { member -> [String] in
-            guard let report = view.lastReports[member.id]?.reportExtension else { return [] }
+            guard let report = view.lastReports[member.id]?.vitals else { return [] }
             return configuration.missingProgramWarnings(on: member.name, isMissing: report.lacksCheckProgram)
         }
     }

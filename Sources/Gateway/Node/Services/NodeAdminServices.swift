@@ -49,7 +49,7 @@ struct NodeAdminServices: AdminServices {
             // During an upgrade, the old process accepts the clients until this one does.
             return context.isUpgrade ? nil : "this node has not opened its ports yet"
         }
-        guard let closed: NodeImpairment = dataPlane.reportExtension.current.impairments[.closedPort] else {
+        guard let closed: NodeImpairment = dataPlane.vitals.current.impairments[.closedPort] else {
             return nil
         }
         // A load balancer that dropped every node over one port would end the sites on all other ports too.
@@ -256,12 +256,12 @@ extension ClusterStateView {
     /// Whether the cluster has other gateways, and none of those that take clients has all of its ports open.
     fileprivate var allPeersLackAPort: Bool {
         let gateways: [NodeID: ClusterStatusInputs.LastReport] = lastReports.filter { id, last in
-            id != raft.id && !last.reportExtension.isWitness
+            id != raft.id && !last.vitals.isWitness
         }
         return !gateways.isEmpty
             && gateways.allSatisfy { id, last in
                 !connected.contains(id) || state.drained.contains(id)
-                    || last.reportExtension.impairments.contains(.closedPort)
+                    || last.vitals.impairments.contains(.closedPort)
             }
     }
 }

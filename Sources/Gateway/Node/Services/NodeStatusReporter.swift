@@ -84,7 +84,7 @@ struct NodeStatusReporter: Sendable {
             cluster: node.cluster, now: now, node: node.node.id, directory: MemberDirectory(of: view, node),
             leader: view?.raft.leader, hasQuorum: view?.raft.hasQuorum ?? false, isStale: isStale,
             localReport: NodeReport(of: view, dataPlane: dataPlane), localSample: liveStats.sample,
-            localExtension: dataPlane.reportExtension.current,
+            localVitals: dataPlane.vitals.current,
             lastReports: view?.lastReports ?? [:], connected: view?.connected ?? [],
             state: view?.displayed.state ?? ClusterState(),
             configuration: dataPlane.configuration,
@@ -144,14 +144,14 @@ struct NodeStatusReporter: Sendable {
         traffic.update(proxy, upstreams, cluster: view.current?.state ?? ClusterState())
         guard liveStats.update(proxy, upstreams) else { return false }
         if let routes = liveStats.sampleRoutes(proxy, { dataPlane.routeTotals }) {
-            dataPlane.reportExtension.update { $0.routes = routes }
+            dataPlane.vitals.update { $0.routes = routes }
         }
         let busyKeys = context.limits.limiter.busyKeys.report(at: .now())
-        dataPlane.reportExtension.update { $0.busyKeys = busyKeys }
+        dataPlane.vitals.update { $0.busyKeys = busyKeys }
         let tcpConnections = dataPlane.tcpListenerStats.map {
             OpenTCPConnections(listener: $0.name, count: $0.stats.open)
         }
-        dataPlane.reportExtension.update { $0.tcpConnections = tcpConnections }
+        dataPlane.vitals.update { $0.tcpConnections = tcpConnections }
         compareGatewayFile()
         let sources = sources(of: view.current, isStale: true, includesLocalBackends: false)
         liveStats.record(sources.liveDocument(at: .now()))
@@ -164,6 +164,6 @@ struct NodeStatusReporter: Sendable {
         else {
             return
         }
-        gatewayFile.compare(with: record, dataPlane.reportExtension)
+        gatewayFile.compare(with: record, dataPlane.vitals)
     }
 }

@@ -36,7 +36,7 @@ package final class UnappliedConfigEditDetector: Sendable {
 
     /// Compares the gateway file with the current configuration, once per revision. Call about once per second while
     /// there is a quorum.
-    func compare(with record: CommittedConfiguration, _ reportExtension: LocalNodeReportExtension) {
+    func compare(with record: CommittedConfiguration, _ vitals: LocalNodeVitals) {
         let isDue = state.withLock { state in
             state.checkCount += 1
             guard state.checkCount >= Self.warmUpChecks, state.comparedRevision != record.revision else { return false }
@@ -45,13 +45,13 @@ package final class UnappliedConfigEditDetector: Sendable {
         }
         guard isDue else { return }
         guard Self.isUnappliedEdit(source, editedAt: editedAt, record) else {
-            return reportExtension.resolveProblem("gateway file")
+            return vitals.resolveProblem("gateway file")
         }
         let what = "\(path) was edited but not applied: it differs from revision \(record.revision), which is in force"
         let command = "gwnode config apply \(path)"
         Log.warning(
             "config: \(what); `\(command)`", [.event("gateway-file-differs"), .revision(record.revision.number)])
-        reportExtension.recordProblem(
+        vitals.recordProblem(
             "gateway file", .warning, summary: what, effect: "the edits have no effect yet", command: command)
     }
 

@@ -143,9 +143,9 @@ final class JoinServer: Sendable {
     private func isRunning(_ member: NodeID) -> Bool {
         guard let view = services.view.current else { return true }
         let peers = view.reachable(at: .now())
-        let reports = peers.compactMap { view.lastReports[$0]?.reportExtension }
+        let reports = peers.compactMap { view.lastReports[$0]?.vitals }
         return peers.contains(member)
-            || services.dataPlane.reportExtension.current.isCutOff(from: member, unlike: reports)
+            || services.dataPlane.vitals.current.isCutOff(from: member, unlike: reports)
     }
 
     private func check(_ machine: JoinRequest.Machine, against state: ClusterState) throws(Refusal) {

@@ -67,7 +67,7 @@ final class PlaintextController {
             return false
         }
         guard leader != node.node.id else { return true }
-        guard view.raft.hasQuorum, let report = view.lastReports[leader]?.reportExtension else { return false }
+        guard view.raft.hasQuorum, let report = view.lastReports[leader]?.vitals else { return false }
         // A leader that only warns will not secure a new cluster.
         return !report.problems.all.contains { problem in
             problem.subject == Self.subject && (!isNewCluster || problem.severity != .warning)
@@ -102,7 +102,7 @@ final class PlaintextController {
             case .awaitUpgrade, .askOperator: ("", "gwnode members secure")
             }
         let port: String = node.localPeer.map { peer in "port \(peer.raft.port)" } ?? "their Raft ports"
-        services.dataPlane.reportExtension.recordProblem(
+        services.dataPlane.vitals.recordProblem(
             Self.subject, remedy == .awaitUpgrade ? .warning : .degraded,
             summary: "the nodes communicate without TLS\(detail)",
             effect: "anyone who can reach \(port) can read and change the cluster's state", command: command)
@@ -110,6 +110,6 @@ final class PlaintextController {
 
     private func resolveProblem() {
         guard reportedSince.take() != nil else { return }
-        services.dataPlane.reportExtension.resolveProblem(Self.subject)
+        services.dataPlane.vitals.resolveProblem(Self.subject)
     }
 }

@@ -34,7 +34,7 @@ package final class TrustController {
     private var unstartedSince: [NodeID: Instant] = [:]
 
     private var node: NodeConfiguration { context.configuration }
-    private var report: LocalNodeReportExtension { context.dataPlane.reportExtension }
+    private var report: LocalNodeVitals { context.dataPlane.vitals }
 
     init(_ context: NodeContext, _ proposer: AutomaticProposalSubmitter, _ encryption: EncryptionKeyController) {
         self.context = context
@@ -112,7 +112,7 @@ package final class TrustController {
         guard view.raft.role == .leader else { return nil }
         // A witness that is the only voter serves nobody, so the first gateway cannot wait for a third node.
         let needsGateway =
-            node.isWitness && view.connected.contains { view.lastReports[$0]?.reportExtension.canHoldAddresses == true }
+            node.isWitness && view.connected.contains { view.lastReports[$0]?.vitals.canHoldAddresses == true }
         let voter = view.state.nextVoter(
             reachable: Set(view.connected),
             allowsTwoVoters: needsGateway || context.dataPlane.configuration?.withoutQuorum == .hold)

@@ -206,10 +206,10 @@ extension GatewayNode {
                 "the virtual addresses have no guard process and would be lost during the upgrade: drain the node, then "
                 + "restart it"
         }
-        if dataPlane.reportExtension.current.impairments.contains(.divergedLog) {
+        if dataPlane.vitals.current.impairments.contains(.divergedLog) {
             return "this node has other data than the leader; see `gwnode status`"
         }
-        if dataPlane.reportExtension.current.impairments.affectVotes || view.current?.raft.storage == .failed {
+        if dataPlane.vitals.current.impairments.affectVotes || view.current?.raft.storage == .failed {
             return
                 "the disk with the data directory is slow or has failed, so the switch would interrupt clients; see `gwnode status`"
         }

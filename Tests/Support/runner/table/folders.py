@@ -49,6 +49,7 @@ NOTIFICATIONS = [
 ]
 READINESS = [
     "Sources/Gateway/Admin/Problems",
+    "Sources/Gateway/Admin/Reports",
     "Sources/Gateway/Admin/Status",
     "Sources/Gateway/Node/Probes",
     "Sources/VirtualIP/Checks",

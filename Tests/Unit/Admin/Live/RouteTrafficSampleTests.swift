@@ -69,16 +69,16 @@ import Testing
 
     @Test func documentAggregatesAllNodes() throws {
         var sources = Sample.sources()
-        sources.localExtension.routes = RouteTrafficInterval(
+        sources.localVitals.routes = RouteTrafficInterval(
             span: .seconds(2), routes: [.init(label: "a", requests: 20, errors: 4, duration: .milliseconds(40))])
-        var other = NodeReportExtension(pid: 101)
+        var other = NodeVitals(pid: 101)
         other.routes = RouteTrafficInterval(
             routes: [
                 .init(label: "b", requests: 50, errors: 0, duration: .milliseconds(50)),
                 .init(label: "a", requests: 30, errors: 0, duration: .milliseconds(180)),
             ])
-        #expect(try NodeReportExtension(decoding: other.encoded()) == other)
-        sources.lastReports[NodeID(1)]?.reportExtension = other
+        #expect(try NodeVitals(decoding: other.encoded()) == other)
+        sources.lastReports[NodeID(1)]?.vitals = other
         let routes = try #require(sources.liveDocument(at: .now()).routes)
         #expect(routes.map(\.name) == ["b", "a"])
         #expect(routes.map(\.requestsPerSecond) == [50, 40])

@@ -16,7 +16,7 @@ import VirtualIP
         sources.lastReports[NodeID(3)]?.at = sources.now
         var forwarding = ForwardingStatus()
         change(&forwarding)
-        sources.localExtension.forwarding = forwarding
+        sources.localVitals.forwarding = forwarding
         guard isDrained else { return sources }
         let time = WallTime(millisecondsSince1970: 0)
         _ = sources.state.apply(.changeMember(MemberChangeCommand(.drain(sources.node), author: "eva", at: time)))
@@ -34,22 +34,22 @@ import VirtualIP
         (forwarding.obstacle, forwarding.ownedConnections) = ("its guard is too old", 70_000)
         (forwarding.endsAt, forwarding.blockedPeers) = (sent + .seconds(3600), [NodeID(3)])
         forwarding.lastFallback = "the address has already left"
-        var report = NodeReportExtension(pid: 7)
+        var report = NodeVitals(pid: 7)
         (report.forwarding, report.hasHandedOver) = (forwarding, true)
-        let decoded = try NodeReportExtension(decoding: report.encoded(at: sent), at: received)
+        let decoded = try NodeVitals(decoding: report.encoded(at: sent), at: received)
         report.forwarding?.endsAt = received + .seconds(3600)
         #expect(decoded == report)
     }
 
     @Test func aLongObstacleDoesNotMakeTheReportUnreadable() throws {
-        var report = NodeReportExtension(pid: 7)
+        var report = NodeVitals(pid: 7)
         report.forwarding = ForwardingStatus()
         report.forwarding?.obstacle = String(repeating: "x", count: 5000)
-        #expect(try NodeReportExtension(decoding: report.encoded()).forwarding?.obstacle?.hasPrefix("xxx") == true)
+        #expect(try NodeVitals(decoding: report.encoded()).forwarding?.obstacle?.hasPrefix("xxx") == true)
     }
 
     @Test func onlyAChangeToOrFromZeroConnectionsIsUrgent() {
-        let report = LocalNodeReportExtension(pid: 7)
+        let report = LocalNodeVitals(pid: 7)
         let wakes = Lock(0)
         report.onUrgentChange { wakes.withLock { $0 += 1 } }
         report.update { $0.forwarding = ForwardingStatus() }
@@ -79,11 +79,11 @@ import VirtualIP
     @Test func aDrainIsCompleteWhenACurrentCountIsZero() {
         var sources = sources(isDrained: true) { _ in }
         #expect(sources.document().nodes[1].drain?.complete == false)
-        sources.localExtension.hasHandedOver = true
+        sources.localVitals.hasHandedOver = true
         #expect(sources.document().nodes.map(\.drain?.safeToSwitchOff) == [nil, true, nil])
-        sources.localExtension.forwarding?.ownedConnections = 1
+        sources.localVitals.forwarding?.ownedConnections = 1
         #expect(sources.document().nodes[1].drain == .init(wait: false, complete: false, safeToSwitchOff: false))
-        sources.localExtension.forwarding = nil
+        sources.localVitals.forwarding = nil
         #expect(sources.document().nodes[1].drain?.complete == true)
         sources.leader = sources.node
         #expect(sources.document().nodes[1].drain?.complete == false)
@@ -91,7 +91,7 @@ import VirtualIP
 
     @Test func aNodeThatTheQuorumNeedsIsNotSafeToSwitchOff() {
         var sources = sources(isDrained: true) { _ in }
-        sources.localExtension.hasHandedOver = true
+        sources.localVitals.hasHandedOver = true
         sources.connected = [NodeID(1)]
         #expect(sources.document().nodes[1].drain == .init(wait: false, complete: true, safeToSwitchOff: false))
     }

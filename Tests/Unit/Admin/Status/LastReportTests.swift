@@ -12,13 +12,13 @@ import Testing
 
     @Test func capabilitiesAreUnknownUntilTheProcessHasSentThem() {
         var last = LastReport(report: report, at: .zero)
-        #expect(!last.hasExtension && last.capabilities == nil)
-        let sent = NodeReportExtension(pid: 7)
-        last.reportExtension = sent
-        #expect(last.hasExtension && last.capabilities == sent.capabilities)
-        let later = LastReport(report: report, at: .zero + .seconds(60), after: last, reportExtension: sent)
+        #expect(!last.hasVitals && last.capabilities == nil)
+        let sent = NodeVitals(pid: 7)
+        last.vitals = sent
+        #expect(last.hasVitals && last.capabilities == sent.capabilities)
+        let later = LastReport(report: report, at: .zero + .seconds(60), after: last, vitals: sent)
         #expect(later.capabilities == sent.capabilities)
         let restarted = Sample.report(.follower, pid: 8, applied: 1)
-        #expect(LastReport(report: restarted, at: later.at, after: later, reportExtension: sent).capabilities == nil)
+        #expect(LastReport(report: restarted, at: later.at, after: later, vitals: sent).capabilities == nil)
     }
 }

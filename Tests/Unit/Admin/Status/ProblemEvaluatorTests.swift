@@ -50,7 +50,7 @@ import VirtualIP
     @Test func aFollowerWithASlowDiskPromisesNoFailover() {
         var sources = Self.healthy
         #expect(sources.document().failover?.toleratedFailures == 1)
-        sources.localExtension.impairments.set(NodeImpairment(.slowDisk))
+        sources.localVitals.impairments.set(NodeImpairment(.slowDisk))
         let failover = sources.document().failover
         #expect(failover?.toleratedFailures == 0 && failover?.summary == "gw2 has a slow disk")
     }
@@ -87,11 +87,11 @@ import VirtualIP
     @Test func aWitnessIsNoProblemButAnAddressWithoutAHolderIs() {
         var sources = Self.healthy
         func makeWitness(_ id: UInt64) {
-            var reportExtension = NodeReportExtension(pid: 100 + Int32(id))
-            reportExtension.canHoldAddresses = false
-            sources.lastReports[NodeID(id)]?.reportExtension = reportExtension
+            var vitals = NodeVitals(pid: 100 + Int32(id))
+            vitals.canHoldAddresses = false
+            sources.lastReports[NodeID(id)]?.vitals = vitals
         }
-        sources.localExtension.canHoldAddresses = true
+        sources.localVitals.canHoldAddresses = true
         makeWitness(3)
         #expect(sources.currentProblems().all == [])
         makeWitness(1)
@@ -100,7 +100,7 @@ import VirtualIP
         #expect(
             sources.currentProblems().all.first?.summary.hasSuffix("not held by any node: the leader gw1 is a witness")
                 == true)
-        sources.localExtension.canHoldAddresses = false
+        sources.localVitals.canHoldAddresses = false
         #expect(sources.currentProblems().all.map(\.severity) == [.warning])
     }
 
@@ -130,10 +130,10 @@ import VirtualIP
         func severity() -> ClusterProblem.Severity? {
             sources.currentProblems().all.first { $0.subject == "upstream app" }?.severity
         }
-        sources.localExtension.servingLastResorts = [BackendFingerprint(Self.second)]
+        sources.localVitals.servingLastResorts = [BackendFingerprint(Self.second)]
         #expect(severity() == .outage, "only a standby reaches it")
-        let report = try NodeReportExtension(decoding: sources.localExtension.encoded())
-        sources.lastReports[NodeID(1)]?.reportExtension = report
+        let report = try NodeVitals(decoding: sources.localVitals.encoded())
+        sources.lastReports[NodeID(1)]?.vitals = report
         #expect(severity() == .degraded)
     }
 
@@ -144,7 +144,7 @@ import VirtualIP
         #expect(sources.document().upstreams[0].names?.first?.ageSeconds == nil)
         var resolver = DNSResolver(servers: ResolvConf([SocketAddress("10.0.0.53:53")!]))
         _ = resolver.replaceNames([.host("app.internal"): []])
-        sources.localExtension.dnsReports = resolver.records.map { name, record in
+        sources.localVitals.dnsReports = resolver.records.map { name, record in
             var report = DNSResolutionStatus(name, record, at: .zero)
             (report.answeredAt, report.problem) = (.now(), "no such name")
             return report
@@ -170,11 +170,11 @@ import VirtualIP
     @Test func includesProblemsOfOtherNodesWithNodeName() {
         var sources = Self.healthy
         let timestamp = WallTime(millisecondsSince1970: 5)
-        var reportExtension = NodeReportExtension(pid: 101)
-        reportExtension.problems.record(
+        var vitals = NodeVitals(pid: 101)
+        vitals.problems.record(
             ClusterProblem("listener web", .outage, summary: "port 80 is taken", effect: "no answers", since: timestamp)
         )
-        sources.lastReports[NodeID(1)]?.reportExtension = reportExtension
+        sources.lastReports[NodeID(1)]?.vitals = vitals
         // The report carries the same text.
         sources.lastReports[NodeID(1)]?.report.problems = ["port 80 is taken"]
         let problems = sources.currentProblems().all
@@ -188,8 +188,8 @@ import VirtualIP
     @Test func whatSeveralNodesReportAlikeIsOneProblem() {
         var sources = Self.healthy
         let problem = ClusterProblem("part shop", .outage, summary: "cannot use part shop", effect: "", since: .now())
-        sources.localExtension.problems.record(problem)
-        sources.lastReports[NodeID(1)]?.reportExtension.problems.record(problem)
+        sources.localVitals.problems.record(problem)
+        sources.lastReports[NodeID(1)]?.vitals.problems.record(problem)
         let problems = sources.document().problems
         #expect(problems.map(\.what) == ["gw1, gw2: cannot use part shop"])
         #expect(problems.first?.subjects == ["gw1 part shop", "gw2 part shop"])

@@ -21,11 +21,11 @@ import Testing
         (stats.queued, stats.successes, stats.responses[4]) = (7, 20, 6)
         stats.failures[RequestFailureReason.waitedTooLong.rawValue] = 6
         var meter = UpstreamLoadMeter(now: sources.now - .seconds(2))
-        var report = NodeReportExtension(pid: 101)
+        var report = NodeVitals(pid: 101)
         report.upstreamLoads = meter.sample(
             sources.configuration?.upstreams ?? [], stats: [("app", stats)], active: [FakeNode.backend: 5],
             at: sources.now)
-        sources.lastReports[NodeID(1)]?.reportExtension = try NodeReportExtension(decoding: report.encoded())
+        sources.lastReports[NodeID(1)]?.vitals = try NodeVitals(decoding: report.encoded())
         // The other node reports two requests in the released format.
         let expected = UpstreamLoad(
             active: 7, waiting: waiting, successRate: 10, refusalRate: refusalRate, failureRate: 3)
@@ -51,9 +51,9 @@ import Testing
         _ = sources.state.apply(.acknowledgeScaling(run))
         #expect(sources.document().upstreams[0].scaling?.hookFailed == true)
         run.result = ScalingHookResult(hasSucceeded: true, text: "done")
-        var report = NodeReportExtension(pid: 101)
+        var report = NodeVitals(pid: 101)
         report.repeatedScalingHooks = [run]
-        sources.lastReports[NodeID(1)]?.reportExtension = try NodeReportExtension(decoding: report.encoded())
+        sources.lastReports[NodeID(1)]?.vitals = try NodeVitals(decoding: report.encoded())
         #expect(sources.document().upstreams[0].scaling?.hookFailed == nil)
     }
 

@@ -287,9 +287,9 @@ import Testing
             let address = try #require(SocketAddress("10.0.0.2:\(port)"))
             peer.report.activeRequests[BackendKey(upstream: "busy", address: address)] = 9
         }
-        peer.reportExtension.setActiveRequests(peer.report.activeRequests)
+        peer.vitals.setActiveRequests(peer.report.activeRequests)
         peer.report = try NodeReport(decoding: peer.report.encoded())
-        peer.reportExtension = try NodeReportExtension(decoding: peer.reportExtension.encoded())
+        peer.vitals = try NodeVitals(decoding: peer.vitals.encoded())
         sources.lastReports[NodeID(1)] = peer
         #expect(sources.document().upstreams[0].backends[1].activeRequests == 1)
         sources.lastReports[NodeID(1)]?.report.activeRequests = [:]

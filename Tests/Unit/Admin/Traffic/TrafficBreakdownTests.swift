@@ -51,12 +51,12 @@ import Testing
 
     @Test func sumsTheNodes() throws {
         var sources = Self.sources(local: Self.sample(requests: 40), leader: Self.sample(requests: 40))
-        var report = NodeReportExtension(pid: 101)
+        var report = NodeVitals(pid: 101)
         report.traffic = Self.breakdown(consumers: [
             Self.consumer("shop", count: 20), Self.consumer("shop", statusClass: 4, count: 60),
         ])
-        sources.localExtension.traffic = report.traffic
-        sources.lastReports[NodeID(1)]?.reportExtension = try NodeReportExtension(decoding: report.encoded())
+        sources.localVitals.traffic = report.traffic
+        sources.lastReports[NodeID(1)]?.vitals = try NodeVitals(decoding: report.encoded())
         let live = sources.liveDocument(at: .now())
         #expect(live.total.refusedPerSecond == 60 && live.total.responsesPerSecond == 80)
         #expect(live.statuses?.map(\.status) == [429, 200])
@@ -84,20 +84,20 @@ import Testing
 
     @Test func longNamesFitIntoAReportAndDamageIsSurvived() throws {
         let names = (0..<100).map { "\($0)" + String(repeating: "é", count: 300) }
-        var report = NodeReportExtension(pid: 1)
+        var report = NodeVitals(pid: 1)
         report.traffic = Self.breakdown(
             consumers: names.map { Self.consumer($0) },
             backends: names.map { BackendKey(upstream: $0, address: Self.backend.address) })
         let bytes = report.encoded()
-        let decoded = try NodeReportExtension(decoding: bytes).traffic
+        let decoded = try NodeVitals(decoding: bytes).traffic
         #expect(decoded.consumers.count == 24 && decoded.backends.count == 64)
         var (random, sources) = (RandomSource(seed: 1), Sample.sources())
         sources.localSample = Self.sample(requests: 1)
         for _ in 0..<100 {
             var damaged = bytes
             damaged[Int(random.below(250))] = .random(in: 0 ... .max, using: &random)
-            guard let report = try? NodeReportExtension(decoding: damaged) else { continue }
-            sources.localExtension = report
+            guard let report = try? NodeVitals(decoding: damaged) else { continue }
+            sources.localVitals = report
             _ = try JSONEncoder().encode(sources.liveDocument(at: .now()))
         }
     }

@@ -34,7 +34,7 @@ private final class RunningDataPlane {
         controller = DataPlaneController(
             node: configuration, view: node.shared, dataPlane: state, workers: workers, prober: prober,
             names: DNSController(names, state),
-            kubernetes: KubernetesController(configuration, state.reportExtension) {},
+            kubernetes: KubernetesController(configuration, state.vitals) {},
             issuerKeys: JWTIssuerKeyController(workers.tokenKeys),
             encryption: EncryptionKeyController(
                 configuration, configPath: "node.json5", state, EncryptionKeyInbox(), propose: { _, _, _ in },

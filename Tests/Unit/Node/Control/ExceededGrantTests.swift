@@ -35,7 +35,7 @@ import Testing
     @Test func statusReportsItUntilTheGrantIsExtended() throws {
         let loader = ServedConfigurationLoader(node.configuration, node.dataPlane)
         var isReported: Bool {
-            "\(node.dataPlane.reportExtension.current.problems)".contains("part shop exceeds its grant")
+            "\(node.dataPlane.vitals.current.problems)".contains("part shop exceeds its grant")
         }
         #expect(loader.update(node.state)?.configuration.upstreams.first?.health?.probe == .program("galera"))
         try node.apply(.raiseLevel(.fifth, author: "eva", at: WallTime(secondsSince1970: 2)))

@@ -7,7 +7,7 @@ import VirtualIP
 @Suite struct GuardMonitorTests {
     @Test func onlyAGuardThatStaysAwayIsACondition() {
         var monitor = GuardMonitor()
-        let report = LocalNodeReportExtension(pid: 1)
+        let report = LocalNodeVitals(pid: 1)
         let isMissing = [false, true, false, false, false, true].enumerated().map { step, isRunning in
             monitor.update(report, isRunning: isRunning, at: .zero + .seconds(2 * UInt64(step)))
             return report.current.impairments.contains(.missingGuard)

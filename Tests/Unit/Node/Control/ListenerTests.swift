@@ -18,14 +18,14 @@ import VirtualIP
     init() throws {
         node = try TestNode()
         workers = try WorkerPool(DataPlaneOptions(engine: .epoll), table: node.dataPlane.emptyTable())
-        listeners = ClientListenerController(workers, node.dataPlane.reportExtension)
+        listeners = ClientListenerController(workers, node.dataPlane.vitals)
         web = ListenAddressSet(node: node.configuration, gateway: try .init(source: GatewayConfiguration.source()))
         nothing = ListenAddressSet(node: node.configuration, gateway: .init(listeners: [], routes: [], upstreams: []))
     }
 
     deinit { workers.stop() }
 
-    private var closedPorts: UInt16 { node.dataPlane.reportExtension.current.impairments[.closedPort]?.count ?? 0 }
+    private var closedPorts: UInt16 { node.dataPlane.vitals.current.impairments[.closedPort]?.count ?? 0 }
 
     @Test func reportsAPortInUseUntilARetrySucceeds() throws {
         let other = try Socket.listen(on: node.address)

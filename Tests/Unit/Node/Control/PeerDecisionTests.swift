@@ -19,7 +19,7 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
         try node.apply()
         var served: [[String]] = []
         let filter = VirtualIPMemberConflictFilter(
-            node: node.configuration, view: node.shared, reportExtension: node.dataPlane.reportExtension
+            node: node.configuration, view: node.shared, vitals: node.dataPlane.vitals
         ) { addresses, _ in served.append(addresses.map(\.description)) }
         filter.configure(["127.0.0.2", "127.0.0.4", "127.0.0.100"].compactMap { IPAddress($0) }, ports: [80])
         filter.update()
@@ -40,7 +40,7 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
 
     init() throws {
         node = try TestNode()
-        node.peers = [gw2: NodeReportExtension(pid: 2), gw3: NodeReportExtension(pid: 3)]
+        node.peers = [gw2: NodeVitals(pid: 2), gw3: NodeVitals(pid: 3)]
     }
 
     @Test func peerNeedsASecretAndAnAddress() {

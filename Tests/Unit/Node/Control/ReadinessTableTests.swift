@@ -16,7 +16,7 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
 
     init() throws {
         node = try TestNode()
-        node.peers = [gw2: NodeReportExtension(pid: 2), gw3: NodeReportExtension(pid: 3)]
+        node.peers = [gw2: NodeVitals(pid: 2), gw3: NodeVitals(pid: 3)]
     }
 
     private var table: ReadinessTable {
@@ -55,9 +55,9 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
     /// The impairment passes through the wire format, as it would between nodes.
     private func impair(_ nodes: NodeID..., with impairment: NodeImpairment) throws {
         for id in nodes {
-            if id == gw1 { node.dataPlane.reportExtension.update { $0.impairments.set(impairment) } }
+            if id == gw1 { node.dataPlane.vitals.update { $0.impairments.set(impairment) } }
             node.peers[id]?.impairments.set(impairment)
-            node.peers[id] = try node.peers[id].map { try NodeReportExtension(decoding: $0.encoded()) }
+            node.peers[id] = try node.peers[id].map { try NodeVitals(decoding: $0.encoded()) }
         }
     }
 
@@ -70,7 +70,7 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
         return ClusterStatusInputs(
             cluster: "demo", now: .zero, node: gw1, directory: directory, leader: gw2, hasQuorum: true, isStale: false,
             localReport: try #require(node.lastReports[gw2]).report,
-            localExtension: node.dataPlane.reportExtension.current,
+            localVitals: node.dataPlane.vitals.current,
             lastReports: node.lastReports, connected: [gw2, gw3], state: node.state,
             configuration: try GatewayConfiguration(source: source), localBackends: [:]
         ).document()

@@ -23,7 +23,7 @@ import Testing
         #expect(wakeupsAfterPublishing() == 1)
         node.raft.hasQuorum = false
         #expect(wakeupsAfterPublishing() == 2)
-        node.peers[NodeID(2)] = NodeReportExtension(pid: 2)
+        node.peers[NodeID(2)] = NodeVitals(pid: 2)
         #expect(wakeupsAfterPublishing() == 3)
         #expect(wakeupsAfterPublishing(stateHasChanged: true) == 4)
     }

@@ -22,7 +22,7 @@ final class TestNode {
     var state = ClusterState()
     var raft: RaftCoreStatus
     /// The reports of the connected peers.
-    var peers: [NodeID: NodeReportExtension] = [:]
+    var peers: [NodeID: NodeVitals] = [:]
 
     init() throws {
         directory = try TemporaryDirectory.make("gwnode-node-tests")
@@ -44,17 +44,17 @@ final class TestNode {
     var view: ClusterStateView { ClusterStateView(state, raft, peers: lastReports) }
 
     var lastReports: [NodeID: ClusterStatusInputs.LastReport] {
-        peers.mapValues { reportExtension in
+        peers.mapValues { vitals in
             let report = NodeReport(
-                pid: reportExtension.pid, version: gwnodeVersion, role: .follower, term: raft.term,
+                pid: vitals.pid, version: gwnodeVersion, role: .follower, term: raft.term,
                 commitIndex: raft.commit,
                 appliedIndex: raft.applied, heldAddresses: [], fence: .lease, engine: .epoll, noticeKey: .random(),
                 activeRequests: [:])
-            return ClusterStatusInputs.LastReport(report: report, at: .zero, reportExtension: reportExtension)
+            return ClusterStatusInputs.LastReport(report: report, at: .zero, vitals: vitals)
         }
     }
 
-    var problems: [String] { dataPlane.reportExtension.current.problems.all.map(\.subject) }
+    var problems: [String] { dataPlane.vitals.current.problems.all.map(\.subject) }
 
     /// Applies the commands, and publishes one view with all of them.
     func apply(_ commands: ClusterStateCommand...) throws {

@@ -66,7 +66,7 @@ import Testing
     @Test func theFilesAreServedAndReportedUntilTheyAreCorrected() throws {
         let loader = ServedConfigurationLoader(node.configuration, node.dataPlane)
         var reported: [String] {
-            node.dataPlane.reportExtension.current.problems.all.map { "\($0.subject): \($0.severity)" }.sorted()
+            node.dataPlane.vitals.current.problems.all.map { "\($0.subject): \($0.severity)" }.sorted()
         }
         #expect(loader.update(node.state)?.configuration.routes.count == 1)
         loader.adopt(isUpgrading: true)

@@ -138,12 +138,12 @@ import gwnode
 
     @Test func peerIsCutOffOnlyIfAnotherNodeHearsIt() throws {
         let (peer, start) = (NodeID(3), Instant(nanoseconds: 1))
-        var (tracker, own) = (UnreachablePeerTracker(startedAt: start), NodeReportExtension(pid: 1))
+        var (tracker, own) = (UnreachablePeerTracker(startedAt: start), NodeVitals(pid: 1))
         var other = own
         other.unreachablePeers = UnreachablePeers(current: [], lasting: [])
         for (seconds, isCutOff) in [(UInt64(2), false), (4, false), (5, true)] {
             own.unreachablePeers = tracker.update(unreachable: [peer], at: start + .seconds(seconds))
-            #expect(try NodeReportExtension(decoding: own.encoded()).isCutOff(from: peer, unlike: [other]) == isCutOff)
+            #expect(try NodeVitals(decoding: own.encoded()).isCutOff(from: peer, unlike: [other]) == isCutOff)
         }
         other.unreachablePeers?.current = [peer]
         #expect(!own.isCutOff(from: peer, unlike: [other]))

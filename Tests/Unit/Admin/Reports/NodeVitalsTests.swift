@@ -7,7 +7,7 @@ import TLS
 import Testing
 import VirtualIP
 
-@Suite struct ReportExtensionTests {
+@Suite struct NodeVitalsTests {
     private static func problem(
         _ subject: String, _ severity: ClusterProblem.Severity, since: Int64, summary: String = "it is broken"
     ) -> ClusterProblem {
@@ -17,44 +17,44 @@ import VirtualIP
     }
 
     @Test func roundTrip() throws {
-        var reportExtension = NodeReportExtension(pid: 7)
+        var vitals = NodeVitals(pid: 7)
         let service = SocketAddress("192.0.2.10:80")!
-        reportExtension.impairments = NodeImpairments(
+        vitals.impairments = NodeImpairments(
             NodeCondition.allCases.map { NodeImpairment($0, count: 300, addresses: [service.ip], command: "ip link") })
-        reportExtension.portProbes.targets = [.init(service: service, ownAddress: nil, isListening: true)]
-        reportExtension.portProbes.results = [
+        vitals.portProbes.targets = [.init(service: service, ownAddress: nil, isListening: true)]
+        vitals.portProbes.results = [
             .init(node: NodeID(2), service: service, streak: ProbeStreak(hasPassed: false, after: nil))
         ]
-        reportExtension.networksWithRouter = [service.ip]
-        reportExtension.fileDigests = FileDigests((0..<100).map { ("/etc/\($0).pem", [[1]]) })
-        reportExtension.problems.record(Self.problem("listener web", .outage, since: 5))
-        reportExtension.problems.record(Self.problem("disk", .warning, since: 3))
-        #expect(try NodeReportExtension(decoding: reportExtension.encoded()) == reportExtension)
+        vitals.networksWithRouter = [service.ip]
+        vitals.fileDigests = FileDigests((0..<100).map { ("/etc/\($0).pem", [[1]]) })
+        vitals.problems.record(Self.problem("listener web", .outage, since: 5))
+        vitals.problems.record(Self.problem("disk", .warning, since: 3))
+        #expect(try NodeVitals(decoding: vitals.encoded()) == vitals)
         var resolver = DNSResolver(servers: ResolvConf([SocketAddress("10.0.0.53:53")!]))
         _ = resolver.replaceNames([.host("app.internal"): [DNSEndpoint(SocketAddress("10.0.0.1:0")!)]])
-        reportExtension.dnsReports = resolver.records.map { DNSResolutionStatus($0.key, $0.value, at: .zero) }
-        #expect(reportExtension.dnsReports.count == 1)
-        reportExtension.cacheSecret = .random()
-        reportExtension.canHoldAddresses = false
-        reportExtension.failedTransfers = 2
-        #expect(try NodeReportExtension(decoding: reportExtension.encoded()) == reportExtension)
+        vitals.dnsReports = resolver.records.map { DNSResolutionStatus($0.key, $0.value, at: .zero) }
+        #expect(vitals.dnsReports.count == 1)
+        vitals.cacheSecret = .random()
+        vitals.canHoldAddresses = false
+        vitals.failedTransfers = 2
+        #expect(try NodeVitals(decoding: vitals.encoded()) == vitals)
     }
 
     @Test func skipsUnknownAttributes() throws {
-        let reportExtension = NodeReportExtension(pid: 7)
+        let vitals = NodeVitals(pid: 7)
         let unknown: [UInt8] = [0xFF, 0x7F, 3, 0, 0, 0, 1, 2, 3]
-        let bytes = reportExtension.encoded()
+        let bytes = vitals.encoded()
         #expect(
-            try NodeReportExtension(decoding: Array(bytes.prefix(1)) + unknown + bytes.dropFirst()) == reportExtension)
+            try NodeVitals(decoding: Array(bytes.prefix(1)) + unknown + bytes.dropFirst()) == vitals)
     }
 
     @Test func truncatedBytesNeverDecodeToOriginal() {
-        var reportExtension = NodeReportExtension(pid: 7)
-        reportExtension.problems.record(Self.problem("listener web", .outage, since: 5))
-        let bytes = reportExtension.encoded()
+        var vitals = NodeVitals(pid: 7)
+        vitals.problems.record(Self.problem("listener web", .outage, since: 5))
+        let bytes = vitals.encoded()
         for end in 0..<bytes.count {
-            let truncated = try? NodeReportExtension(decoding: Array(bytes[..<end]))
-            #expect(truncated != reportExtension)
+            let truncated = try? NodeVitals(decoding: Array(bytes[..<end]))
+            #expect(truncated != vitals)
         }
     }
 

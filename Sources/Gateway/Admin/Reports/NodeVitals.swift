@@ -6,12 +6,13 @@ import State
 import TLS
 import VirtualIP
 
-/// Additional status that a node sends alongside its `NodeReport`. The report itself cannot grow, because its
-/// readers require the exact format version.
+/// What a node publishes about its own condition and abilities, beside its `NodeReport`. Peers show it in their status,
+/// and use it to choose holders and to move connections. The report itself cannot grow, because its readers require
+/// the exact format version.
 ///
 /// Each attribute has a tag and a length, so a node skips those that it does not know. New attributes get a new
 /// tag, and the meaning of a tag never changes.
-package struct NodeReportExtension: Equatable, Sendable {
+package struct NodeVitals: Equatable, Sendable {
     /// The ID of the process that sent this status. Peers disregard the status once the node's reports come from
     /// another process.
     package var pid: Int32
@@ -162,7 +163,7 @@ package struct NodeReportExtension: Equatable, Sendable {
 
     package func encoded(at now: Instant = .now(), wallTime: WallTime? = nil) -> [UInt8] {
         var writer = BinaryWriter()
-        writer.write(PeerMessageKind.reportExtension.rawValue)
+        writer.write(PeerMessageKind.vitals.rawValue)
         func write(_ tag: Tag, _ attribute: (inout BinaryWriter) -> Void) {
             var attributeWriter = BinaryWriter()
             attribute(&attributeWriter)
@@ -238,7 +239,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         throws(BinaryDecodingError)
     {
         var reader = BinaryReader(bytes)
-        try reader.expectVersion(PeerMessageKind.reportExtension.rawValue)
+        try reader.expectVersion(PeerMessageKind.vitals.rawValue)
         self.init(pid: 0, newestLevel: FeatureLevel.released.rawValue)
         while reader.offset < bytes.count {
             let tag = try reader.read(UInt16.self)
@@ -331,7 +332,7 @@ package struct NodeReportExtension: Equatable, Sendable {
     }
 }
 
-extension NodeReportExtension {
+extension NodeVitals {
     package var encryptionKeys: EncryptionKeyPlan.NodeKeys {
         .init(main: encryptionKeyID == 0 ? nil : encryptionKeyID, others: Set(otherEncryptionKeyIDs))
     }

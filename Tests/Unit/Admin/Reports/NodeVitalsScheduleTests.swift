@@ -3,11 +3,11 @@ import Posix
 import Raft
 import Testing
 
-@Suite struct ReportExtensionScheduleTests {
+@Suite struct NodeVitalsScheduleTests {
     @Test func onlyASeriesOfChangesIsDelayed() {
-        var schedule = ReportExtensionSchedule()
+        var schedule = NodeVitalsSchedule()
         func sends(served: UInt64, connections: UInt64 = 1, at milliseconds: UInt64) -> Bool {
-            var report = NodeReportExtension(pid: 1)
+            var report = NodeVitals(pid: 1)
             report.promptlyServedChange = LogIndex(served)
             return schedule.recordIfDue(
                 report, openedConnections: connections, at: Instant.zero + .milliseconds(milliseconds))

@@ -45,9 +45,9 @@ package struct UnreachablePeerTracker {
     }
 }
 
-extension NodeReportExtension {
+extension NodeVitals {
     /// Whether this node has lost `peer` for some time, although one of `others` hears it now.
-    package func isCutOff(from peer: NodeID, unlike others: [NodeReportExtension]) -> Bool {
+    package func isCutOff(from peer: NodeID, unlike others: [NodeVitals]) -> Bool {
         unreachablePeers?.lasting.contains(peer) == true
             && others.contains { $0.unreachablePeers?.current.contains(peer) == false }
     }

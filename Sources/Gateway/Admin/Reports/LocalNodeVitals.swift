@@ -5,15 +5,15 @@ import VirtualIP
 
 /// Holds the additional status, such as current problems, that this node sends to its peers alongside its regular
 /// status report. Any thread can update it.
-package final class LocalNodeReportExtension: Sendable {
-    private let storage: Lock<NodeReportExtension>
+package final class LocalNodeVitals: Sendable {
+    private let storage: Lock<NodeVitals>
     private let wakeSender = Lock<Callback<@Sendable () -> Void>?>(nil)
 
-    package init(pid: Int32) { storage = Lock(NodeReportExtension(pid: pid)) }
+    package init(pid: Int32) { storage = Lock(NodeVitals(pid: pid)) }
 
-    package var current: NodeReportExtension { storage.withLock { $0 } }
+    package var current: NodeVitals { storage.withLock { $0 } }
 
-    package func update(_ body: (inout NodeReportExtension) -> Void) {
+    package func update(_ body: (inout NodeVitals) -> Void) {
         let isUrgent = storage.withLock { report in
             let hadConnections = report.ownsForwardedConnections
             body(&report)

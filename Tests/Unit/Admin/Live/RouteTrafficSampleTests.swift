@@ -79,7 +79,7 @@ import Testing
             ])
         #expect(try NodeVitals(decoding: other.encoded()) == other)
         sources.lastReports[NodeID(1)]?.vitals = other
-        let routes = try #require(sources.liveDocument(at: .now()).routes)
+        let routes = sources.liveDocument(at: .now()).routes
         #expect(routes.map(\.name) == ["b", "a"])
         #expect(routes.map(\.requestsPerSecond) == [50, 40])
         #expect(routes.map(\.errorsPerSecond) == [0, 2])

@@ -68,9 +68,11 @@ let gatewayTestSupport: [Target.Dependency] = [
     "VirtualIP", "Waiting",
 ]
 
-@MainActor func gatewayTests(_ name: String, settings: [SwiftSetting] = smallTest) -> Target {
+@MainActor func gatewayTests(
+    _ name: String, uses others: [Target.Dependency] = [], settings: [SwiftSetting] = smallTest
+) -> Target {
     .testTarget(
-        name: "\(name)Tests", dependencies: gatewayModules + gatewayTestSupport + ["GatewayTestKit"],
+        name: "\(name)Tests", dependencies: gatewayModules + gatewayTestSupport + ["GatewayTestKit"] + others,
         path: "Tests/Unit/\(name)", swiftSettings: settings)
 }
 
@@ -96,26 +98,34 @@ let package = Package(
             name: "VirtualIPModel", dependencies: ["Raft", "Posix"], path: "Sources/VirtualIP/Model",
             swiftSettings: strict),
         .target(
-            name: "VirtualIP", dependencies: ["VirtualIPModel", "Raft", "TLS", "Posix", "CLinux"], exclude: ["Model"],
-            swiftSettings: strict),
+            name: "VirtualIPConnections", dependencies: ["VirtualIPModel", "TLS", "Posix", "CLinux"],
+            path: "Sources/VirtualIP/Connections", swiftSettings: strict),
+        .target(
+            name: "VirtualIP",
+            dependencies: ["VirtualIPConnections", "VirtualIPModel", "Raft", "TLS", "Posix", "CLinux"],
+            exclude: ["Connections", "Model"], swiftSettings: strict),
         gateway("HTTP", uses: ["COpenSSL", "Posix", "TLS"], settings: strict),
         gateway(
             "Model", uses: ["HTTP", "CCrypt", "COpenSSL", "Posix", "Raft", "TLS", "VirtualIPModel"], links: ["crypt"],
             settings: strict),
         gateway(
-            "Proxy", uses: ["HTTP", "Model", "CCompression", "CLinux", "Posix", "Raft", "TLS", "VirtualIP"],
+            "Proxy",
+            uses: [
+                "HTTP", "Model", "CCompression", "CLinux", "Posix", "Raft", "TLS", "VirtualIPConnections",
+                "VirtualIPModel",
+            ],
             links: ["z", "zstd", "brotlienc", "brotlidec", "brotlicommon"], settings: strict),
         gateway("Configuration", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIPModel"]),
-        gateway("State", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIP"]),
+        gateway("State", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIPModel"]),
         gateway(
             "Control",
-            uses: ["HTTP", "Model", "State", "CLinux", "COpenSSL", "CYAML", "Posix", "Raft", "TLS", "VirtualIP"],
+            uses: ["HTTP", "Model", "State", "CLinux", "COpenSSL", "CYAML", "Posix", "Raft", "TLS", "VirtualIPModel"],
             links: ["yaml"]),
         gateway(
             "Admin",
             uses: [
-                "HTTP", "Model", "Configuration", "State", "Control", "CCompression", "CLinux", "Dashboard", "Posix",
-                "Raft", "TLS", "VirtualIP",
+                "HTTP", "Model", "Configuration", "State", "CCompression", "CLinux", "Dashboard", "Posix", "Raft",
+                "TLS", "VirtualIPConnections", "VirtualIPModel",
             ], links: ["z"]),
         gateway("Convert", uses: ["Configuration", "HTTP", "Model", "Posix"]),
         gateway("Node", uses: gatewayModules + ["CLinux", "VirtualIP", "Raft", "TLS", "Posix"]),
@@ -196,7 +206,7 @@ let package = Package(
         gatewayTests("HTTP"),
         gatewayTests("Proxy", settings: test),
         gatewayTests("Configuration"),
-        gatewayTests("State"),
+        gatewayTests("State", uses: ["Node"]),
         gatewayTests("Control"),
         gatewayTests("Admin"),
         .testTarget(

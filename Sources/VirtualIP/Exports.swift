@@ -1,2 +1,3 @@
-// These types have a module of their own only so that the gateway's Model can be compiled alongside this one.
+// These types have modules of their own so that the gateway's modules need not wait for this one, nor be rebuilt with it.
+@_exported import VirtualIPConnections
 @_exported import VirtualIPModel

@@ -2,7 +2,7 @@ import Model
 import Posix
 import Raft
 import TLS
-import VirtualIP
+import VirtualIPConnections
 
 /// The options of the data path. They are fixed at startup.
 package struct DataPlaneOptions: Sendable {

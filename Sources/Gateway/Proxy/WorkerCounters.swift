@@ -2,7 +2,8 @@ import HTTP
 import Model
 import Synchronization
 import TLS
-import VirtualIP
+import VirtualIPConnections
+import VirtualIPModel
 
 /// The counters of one worker. Only its thread writes to them; any thread may read them.
 struct WorkerCounters: ~Copyable {

@@ -4,7 +4,8 @@ import HTTP
 import Model
 import Posix
 import Synchronization
-import VirtualIP
+import VirtualIPConnections
+import VirtualIPModel
 
 /// The data path of a node: a fixed number of worker threads, each with its own sockets, connections and pools.
 ///
@@ -462,7 +463,7 @@ package final class WorkerPool: Sendable {
     }
 
     /// Returns new duplicates of the workers' sockets of one listener, which the caller owns.
-    func duplicatedSockets(of listener: ListenerID) -> [Int32] {
+    package func duplicatedSockets(of listener: ListenerID) -> [Int32] {
         state.withLock { $0.listeners[listener.value].map(FileDescriptor.duplicate) }
     }
 

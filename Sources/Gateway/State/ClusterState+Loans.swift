@@ -1,7 +1,7 @@
 import Model
 import Posix
 import Raft
-import VirtualIP
+import VirtualIPModel
 
 extension ClusterState {
     mutating func apply(_ change: VirtualIPLoanChange) -> StateCommandOutcome {

@@ -1,7 +1,7 @@
 import Model
 import Posix
 import Raft
-import VirtualIP
+import VirtualIPModel
 
 /// The replicated state of the gateway: its configuration, backends, members and leader.
 ///

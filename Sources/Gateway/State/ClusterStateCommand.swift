@@ -1,7 +1,7 @@
 import Model
 import Posix
 import Raft
-import VirtualIP
+import VirtualIPModel
 
 /// A change to the cluster state, as replicated in the Raft log. Timestamps come from the proposer's wall clock and are
 /// informational.

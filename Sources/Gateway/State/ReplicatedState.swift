@@ -1,6 +1,6 @@
 import Posix
 import Raft
-import VirtualIP
+import VirtualIPModel
 
 /// The complete state that Raft replicates: the cluster state and the key-value store.
 package struct ReplicatedState: Equatable, Sendable {

@@ -1,6 +1,6 @@
 import Posix
 import Raft
-import VirtualIP
+import VirtualIPModel
 
 /// The replicated state together with its position in the log. Every reader of the log applies entries through it.
 package struct ReplicatedStateMachine: Sendable {

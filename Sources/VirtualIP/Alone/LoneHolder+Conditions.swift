@@ -67,11 +67,6 @@ extension LoneHolder {
         case releaseNotice(NodeID)
     }
 
-    /// An operator's instruction, which lasts until a majority returns.
-    package enum Order: Equatable, Sendable {
-        case hold, release
-    }
-
     /// The knowledge that this node's data directory is an older copy, which may lack committed changes.
     package enum Rollback: Equatable, Sendable {
         /// A running peer says so. That peer has the newer state, so not even an operator's order counts.

@@ -11,7 +11,7 @@ package struct LoneHolder: Sendable {
     private let timing: RaftTiming
     /// Whether the gateway file says `withoutQuorum: "hold"`.
     package var isEnabled = false
-    package var order: Order?
+    package var order: LoneHolderOrder?
     package var rollback: Rollback?
     /// The time until which this node's state counts as recent.
     package private(set) var stateExpiry: Instant

@@ -1,15 +1,6 @@
 import Posix
 import Raft
 
-/// A node's part in anycast, as it reports it to its peers.
-package enum AnycastStanding: UInt8, Sendable {
-    /// The node announces nothing, or is about to withdraw.
-    case withdrawn = 0
-    /// The node is drained or outdated, and announces only as long as no other node does.
-    case lastResort = 1
-    case regular = 2
-}
-
 /// Decides whether this node announces the anycast addresses. It is a pure state machine that needs no quorum.
 ///
 /// A node withdraws only in favour of a peer that it hears announcing, and returns when it hears none, so that some node

@@ -6,10 +6,10 @@ import Synchronization
 ///
 /// Only the set elements change while the node runs. Deleting a chain or closing the socket holds the nf_tables lock for
 /// up to tens of milliseconds, which would delay the gate's renewal and let leases expire.
-package final class OutgoingTCPResetFilter: Sendable {
+package final class OutgoingTCPResetFilter: ResetFilterSocketOwner {
     /// The netfilter socket, which is valid for the filter's lifetime. If another process holds a duplicate, this
     /// process exits without waiting for the kernel's slow close.
-    let socket: Int32
+    package let socket: Int32
     private let table: Lock<NftablesTable>
     private let served: Lock<(addresses: [IPAddress], ports: ServedPorts)?> = Lock(nil)
     private let listeners: Lock<ListenerEndpoints> = Lock(ListenerEndpoints())

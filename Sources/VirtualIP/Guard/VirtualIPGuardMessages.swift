@@ -43,7 +43,7 @@ package struct MessageToVirtualIPGuard: Equatable, Sendable {
     package enum Limit {
         package static let maxPeers = 64
         /// Guards before 0.3.0 read 4096 bytes, which is enough for `legacyMaxVirtualAddresses`.
-        package static let maxBytes = 32 << 10
+        package static let maxBytes = VirtualIPGuardChannel.maxDatagramBytes
     }
 
     package func encoded() -> [UInt8] {

@@ -32,19 +32,6 @@ package struct VirtualIPGuardUpgradeState: Equatable, Sendable, BinaryCodable {
     }
 }
 
-extension GuardPIDAndVersion: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        self.init(
-            pid: try reader.read(),
-            version: try reader.readString("version of the guard", limit: GuardPIDAndVersion.maxVersionBytes))
-    }
-
-    package func write(to writer: inout BinaryWriter) {
-        writer.write(pid)
-        writer.write(version)
-    }
-}
-
 /// The state and the descriptors with which the new process of an upgrade adopts the running guard process, so that the
 /// virtual addresses stay in place. The receiver owns the descriptors.
 package struct VirtualIPGuardUpgradeHandoff: Sendable {

@@ -4,22 +4,8 @@ import Raft
 /// Withholds each address with `exclusive` from this node unless its own checks pass, whatever its lease allows. This is
 /// a pure value, and needs neither a leader nor a commit.
 package struct ExclusiveAddresses: Sendable {
-    /// How long the last pass of an address's needs counts.
-    package struct Pass: Equatable, Sendable {
-        package var claimUntil: Instant
-        /// This is later, because a holder tolerates failed checks up to `fall`.
-        package var keepUntil: Instant
-
-        package static let expired = Pass(claimUntil: .zero, keepUntil: .zero)
-
-        package init(claimUntil: Instant, keepUntil: Instant) {
-            self.claimUntil = claimUntil
-            self.keepUntil = keepUntil
-        }
-    }
-
     /// Nil while the new process of an upgrade does not know which addresses are exclusive.
-    private var passes: [IPAddress: Pass]?
+    private var passes: [IPAddress: ExclusiveAddressPass]?
     /// The addresses that the provider has been given.
     private var configured: [IPAddress] = []
     /// A removed address must not become an ordinary one before the provider has forgotten it.
@@ -35,7 +21,7 @@ package struct ExclusiveAddresses: Sendable {
     }
 
     /// Sets the passes of those `addresses` that are exclusive.
-    package mutating func update(_ current: [IPAddress: Pass], among addresses: Set<IPAddress>) {
+    package mutating func update(_ current: [IPAddress: ExclusiveAddressPass], among addresses: Set<IPAddress>) {
         removed = Set(configured.filter { passes?[$0] != nil && !addresses.contains($0) })
         passes = current
         for address in removed { passes?[address] = .expired }

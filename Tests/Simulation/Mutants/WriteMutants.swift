@@ -113,7 +113,10 @@ enum WriteMutants {
                     name: "VirtualIPModel", dependencies: ["Raft"], path: "Sources/VirtualIP/Model",
                     swiftSettings: settings),
                 .target(
-                    name: "VirtualIP", dependencies: ["VirtualIPModel", "Raft"], exclude: ["Model"],
+                    name: "VirtualIPConnections", dependencies: ["VirtualIPModel"],
+                    path: "Sources/VirtualIP/Connections", swiftSettings: settings),
+                .target(
+                    name: "VirtualIP", dependencies: ["VirtualIPConnections", "Raft"], exclude: ["Connections", "Model"],
                     swiftSettings: settings),
                 .target(
                     name: "Simulation", dependencies: ["Raft"], path: "Tests/Simulation/Raft", swiftSettings: settings),

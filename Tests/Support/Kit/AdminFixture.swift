@@ -219,7 +219,7 @@ final class FakeNode: AdminServices {
         completion(.success(()))
     }
 
-    func orderAddresses(_ order: LoneHolder.Order, _ completion: @escaping AdminCompletion<Void>) {
+    func orderAddresses(_ order: LoneHolderOrder, _ completion: @escaping AdminCompletion<Void>) {
         completion(.failure(.notPossible("the cluster has a quorum")))
     }
 

@@ -4,7 +4,7 @@ import Posix
 import Raft
 import State
 import TLS
-import VirtualIP
+import VirtualIPModel
 
 /// What the admin API must know to admit a request.
 package protocol AdminAccessServices: Sendable {
@@ -72,7 +72,7 @@ package protocol AdminServices: AdminAccessServices {
         _ completion: @escaping AdminCompletion<Void>)
     func transferLeadership(_ move: LeadershipTransferRequest, _ completion: @escaping AdminCompletion<Void>)
     /// Tells this node to hold or release the virtual addresses until a majority returns.
-    func orderAddresses(_ order: LoneHolder.Order, _ completion: @escaping AdminCompletion<Void>)
+    func orderAddresses(_ order: LoneHolderOrder, _ completion: @escaping AdminCompletion<Void>)
     /// Replaces this process with the installed binary. Completes when the new process has taken over or the upgrade
     /// has failed.
     func upgrade(_ completion: @escaping AdminCompletion<UpgradeDocument>)

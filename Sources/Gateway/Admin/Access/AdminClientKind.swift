@@ -1,6 +1,6 @@
 import Glibc
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// The kind of client of the admin API, as far as its connection tells.
 package enum AdminClientKind: Sendable {

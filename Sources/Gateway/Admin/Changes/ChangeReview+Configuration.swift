@@ -4,7 +4,7 @@ import Model
 import Posix
 import State
 import TLS
-import VirtualIP
+import VirtualIPModel
 
 extension ChangeReview {
     mutating func judge(_ difference: ConfigurationDifference, _ report: ProbeReport, at now: WallTime) {

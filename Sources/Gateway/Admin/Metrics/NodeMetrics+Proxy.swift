@@ -2,7 +2,7 @@ import HTTP
 import Model
 import State
 import TLS
-import VirtualIP
+import VirtualIPModel
 
 /// Writes the node-wide proxy metrics, which are not broken down by upstream.
 extension NodeMetrics {

@@ -2,7 +2,7 @@ import Model
 import Posix
 import Raft
 import State
-import VirtualIP
+import VirtualIPModel
 
 extension ClusterStatusInputs {
     /// Returns the problems that the status lists, for callers that do not need the rest of it.

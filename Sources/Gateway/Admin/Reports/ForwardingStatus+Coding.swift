@@ -2,7 +2,7 @@ import Model
 import Posix
 import Raft
 import State
-import VirtualIP
+import VirtualIPModel
 
 /// Nodes share no monotonic clock, so `endsAt` travels as the time that remains.
 extension ForwardingStatus {

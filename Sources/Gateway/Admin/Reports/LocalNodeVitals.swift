@@ -1,7 +1,7 @@
 import Model
 import Posix
 import Synchronization
-import VirtualIP
+import VirtualIPModel
 
 /// Holds the additional status, such as current problems, that this node sends to its peers alongside its regular
 /// status report. Any thread can update it.

@@ -2,7 +2,7 @@ import Model
 import Posix
 import Raft
 import State
-import VirtualIP
+import VirtualIPModel
 
 /// The status that each node sends to its peers several times a second, so that any node can report on the whole
 /// cluster.

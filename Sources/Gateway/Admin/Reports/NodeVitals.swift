@@ -1,10 +1,9 @@
-import Control
 import Model
 import Posix
 import Raft
 import State
 import TLS
-import VirtualIP
+import VirtualIPModel
 
 /// What a node publishes about its own condition and abilities, beside its `NodeReport`. Peers show it in their status,
 /// and use it to choose holders and to move connections. The report itself cannot grow, because its readers require

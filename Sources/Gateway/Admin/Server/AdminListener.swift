@@ -2,7 +2,7 @@ import Glibc
 import HTTP
 import Model
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 final class AdminListener: Sendable {
     /// The address that the socket listens on. If port 0 was requested, this has the port that the kernel chose.

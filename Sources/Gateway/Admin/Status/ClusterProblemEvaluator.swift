@@ -1,10 +1,9 @@
-import Control
 import HTTP
 import Model
 import Posix
 import Raft
 import State
-import VirtualIP
+import VirtualIPModel
 
 /// Derives the cluster's problems from its status. This is the single source of health for `gwnode status` and its exit
 /// code, the dashboard, the API and the metrics.

@@ -1,4 +1,3 @@
-import Control
 import Model
 import Posix
 import Raft

@@ -1,9 +1,8 @@
-import Control
 import Model
 import Posix
 import Raft
 import State
-import VirtualIP
+import VirtualIPModel
 
 /// Everything that one node knows about the cluster at one moment. The status document is built from it.
 package struct ClusterStatusInputs: Sendable {

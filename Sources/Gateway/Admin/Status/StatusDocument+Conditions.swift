@@ -2,7 +2,7 @@ import Model
 import Posix
 import Raft
 import State
-import VirtualIP
+import VirtualIPModel
 
 extension StatusDocument {
     /// A condition that keeps a running node from doing its whole job.

@@ -1,7 +1,7 @@
 import Posix
 import Raft
 import State
-import VirtualIP
+import VirtualIPModel
 
 extension StatusDocument {
     /// A node's `ForwardingStatus`.

@@ -1,4 +1,4 @@
-import VirtualIP
+import VirtualIPModel
 
 extension StatusDocument {
     /// Whether a node could serve all clients of some virtual addresses now.

@@ -1,9 +1,8 @@
-import Control
 import Model
 import Posix
 import Raft
 import State
-import VirtualIP
+import VirtualIPModel
 
 /// The response body of `GET /v1/status` and the output of `gwnode status --format json`. Existing keys are stable
 /// across versions, but new ones may be added.

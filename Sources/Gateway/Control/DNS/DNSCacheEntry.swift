@@ -1,5 +1,6 @@
 import Model
 import Posix
+import State
 
 /// The last known endpoints of a DNS name. A successful answer never expires; only a later successful answer replaces
 /// it.
@@ -68,5 +69,14 @@ package struct DNSCacheEntry: Sendable {
         absence.answers += 1
         missing[address] = absence
         return absence.answers >= Self.removalThreshold.answers || now - absence.since >= Self.removalThreshold.time
+    }
+}
+
+extension DNSResolutionStatus {
+    package init(_ name: DNSName, _ record: DNSCacheEntry, at now: Instant, wall: WallTime = .now()) {
+        let answeredAt: WallTime? = record.answeredAt.map { answered in
+            WallTime(millisecondsSince1970: wall.millisecondsSince1970 - Int64((now - answered).count / 1_000_000))
+        }
+        self.init(name, answeredAt: answeredAt, problem: record.problem, hasAddresses: !record.endpoints.isEmpty)
     }
 }

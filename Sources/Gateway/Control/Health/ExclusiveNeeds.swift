@@ -1,13 +1,13 @@
 import Model
 import Posix
 import State
-import VirtualIP
+import VirtualIPModel
 
 /// Derives from the probes of this process how long it may claim and keep each exclusive address. This is a pure value.
 ///
 /// A pass expires, because a verdict stays as it is while the process is paused or cannot run its checks.
 package struct ExclusiveNeeds: Sendable {
-    package typealias Pass = ExclusiveAddresses.Pass
+    package typealias Pass = ExclusiveAddressPass
 
     /// A holder's probes may be this late in all, as on a busy machine.
     private static let allowedDelay = Nanoseconds.seconds(2)

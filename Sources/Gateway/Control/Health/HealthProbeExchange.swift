@@ -1,3 +1,5 @@
+import Model
+
 /// The client side of a health check that needs several messages. It does no I/O: bytes go in and bytes come out.
 package protocol HealthProbeExchange {
     /// Removes and returns the bytes that are ready to be sent. Some may remain after the result, to end the session.

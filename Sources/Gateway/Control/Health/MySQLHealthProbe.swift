@@ -1,3 +1,5 @@
+import Model
+
 /// Logs in to MySQL or MariaDB without a password. Only a login resets the server's count for `max_connect_errors`.
 package struct MySQLHealthProbe: HealthProbeExchange {
     private enum Marker {

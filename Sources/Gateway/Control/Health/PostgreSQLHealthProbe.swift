@@ -1,3 +1,5 @@
+import Model
+
 /// Asks PostgreSQL to start a session. As for `pg_isready`, any reply passes except that the server is starting,
 /// stopping or recovering.
 package struct PostgreSQLHealthProbe: HealthProbeExchange {

@@ -12,7 +12,7 @@ final class ExclusiveAddressDriver: Sendable {
     private struct Storage {
         var needs = ExclusiveNeeds()
         var addresses: [IPAddress] = []
-        var published: [IPAddress: ExclusiveAddresses.Pass]?
+        var published: [IPAddress: ExclusiveAddressPass]?
     }
 
     private let mover: VirtualIPMover

@@ -60,7 +60,7 @@ final class LoneHolderDriver {
     }
 
     /// Accepts an operator's order, or returns why it cannot be followed.
-    func follow(_ order: LoneHolder.Order, _ raft: RaftCoreStatus) -> String? {
+    func follow(_ order: LoneHolderOrder, _ raft: RaftCoreStatus) -> String? {
         if raft.hasQuorum {
             return "the cluster has a quorum, so its leader decides which node holds the virtual addresses; "
                 + "to move them, use `gwnode leader transfer`"

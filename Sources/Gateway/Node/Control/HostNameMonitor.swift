@@ -4,6 +4,7 @@ import HTTP
 import Model
 import Posix
 import Raft
+import State
 
 /// Keeps the `HostAddressCache` fresh and saved, and reports the names that do not resolve. Confined to the control
 /// thread.

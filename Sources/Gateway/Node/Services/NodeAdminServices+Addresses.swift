@@ -5,7 +5,7 @@ import State
 import VirtualIP
 
 extension NodeAdminServices {
-    func orderAddresses(_ order: LoneHolder.Order, _ completion: @escaping AdminCompletion<Void>) {
+    func orderAddresses(_ order: LoneHolderOrder, _ completion: @escaping AdminCompletion<Void>) {
         if dataPlane.configuration?.isAnycast == true {
             let reason =
                 "with anycast, every node holds the virtual addresses without a quorum; to take one out, use "

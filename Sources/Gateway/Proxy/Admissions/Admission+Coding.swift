@@ -1,5 +1,5 @@
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 extension Admission {
     package static let maxBytes: Int = 96 << 10

@@ -1,6 +1,6 @@
 import HTTP
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// A worker's state for one client connection or HTTP/2 stream. Per-request state is in `Request`.
 struct ClientConnection {

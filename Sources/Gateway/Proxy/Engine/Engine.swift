@@ -1,6 +1,6 @@
 import Model
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// A finished I/O operation or another event that an I/O engine (epoll or io_uring) reports to its worker.
 package enum IOCompletion {

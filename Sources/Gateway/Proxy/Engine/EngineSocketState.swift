@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import Model
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// An engine's state for the socket in one slot. All fields are zero while the slot is free.
 struct EngineSocketState: BitwiseCopyable {

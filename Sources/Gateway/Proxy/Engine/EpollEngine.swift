@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import Model
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// The engine that works on every Linux kernel. It uses edge-triggered epoll and registers each socket once, for all
 /// events.

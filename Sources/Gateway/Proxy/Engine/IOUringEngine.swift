@@ -3,7 +3,7 @@ import Glibc
 import Model
 import Posix
 import Synchronization
-import VirtualIP
+import VirtualIPConnections
 
 /// The io_uring engine, for Linux 6.1 and later. It performs many operations per system call.
 ///

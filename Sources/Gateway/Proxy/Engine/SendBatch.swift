@@ -1,6 +1,6 @@
 import CLinux
 import Glibc
-import VirtualIP
+import VirtualIPConnections
 
 /// Short socket sends that are copied and then submitted together at the end of an event loop iteration.
 ///

@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 import TLS
-import VirtualIP
+import VirtualIPConnections
 
 /// The I/O operations that a worker can call for any connection or stream. HTTP/2 streams are handled here, and
 /// everything else is passed to the TLS layer below, or to its engine if it concerns only the socket.

@@ -2,7 +2,7 @@ import Glibc
 import HTTP
 import Posix
 import TLS
-import VirtualIP
+import VirtualIPConnections
 
 /// The state that another worker needs, besides the socket and the listener, to continue a TLS connection.
 package struct ExportedTLSConnection: Sendable {

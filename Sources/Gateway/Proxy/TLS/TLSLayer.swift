@@ -3,7 +3,7 @@ import HTTP
 import Model
 import Posix
 import TLS
-import VirtualIP
+import VirtualIPConnections
 
 /// The layer of a worker's I/O stack that adds TLS on top of an engine, for the connections that use it.
 ///

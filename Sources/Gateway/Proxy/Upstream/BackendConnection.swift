@@ -1,7 +1,7 @@
 import HTTP
 import Model
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// A worker's state for one connection or HTTP/2 stream to a backend.
 struct BackendConnection {

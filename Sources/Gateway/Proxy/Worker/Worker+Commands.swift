@@ -3,7 +3,7 @@ import HTTP
 import Model
 import Posix
 import Synchronization
-import VirtualIP
+import VirtualIPConnections
 
 /// The commands that other threads post to a worker.
 extension Worker where E: ~Copyable {

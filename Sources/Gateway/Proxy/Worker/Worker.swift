@@ -2,7 +2,7 @@ import CLinux
 import HTTP
 import Model
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// One event loop thread of the data path. It takes completions from its engine and advances the exchanges of its
 /// clients. All state here is confined to the worker's thread; other threads see only the `WorkerHandle`.

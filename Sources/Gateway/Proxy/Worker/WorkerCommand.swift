@@ -1,5 +1,5 @@
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// A message that another thread posts to a worker's mailbox.
 enum WorkerCommand: Sendable {

@@ -1,7 +1,7 @@
 import Model
 import Posix
 import TLS
-import VirtualIP
+import VirtualIPModel
 
 /// A peer message with which nodes share the key that encrypts secrets. It is sent only over encrypted connections.
 package enum EncryptionKeyMessage: Sendable {

@@ -1,6 +1,6 @@
 import Posix
 import Raft
-import VirtualIP
+import VirtualIPModel
 
 extension VirtualIPLoan: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {

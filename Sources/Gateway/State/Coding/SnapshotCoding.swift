@@ -1,7 +1,7 @@
 import Model
 import Posix
 import Raft
-import VirtualIP
+import VirtualIPModel
 
 extension FeatureLevel {
     /// The format version of the cluster state in snapshots at this feature level.

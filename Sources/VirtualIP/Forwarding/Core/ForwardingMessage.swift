@@ -1,8 +1,6 @@
 import Posix
 import Raft
 
-package typealias TCPFlow = ConnectionRebuildRecord.Flow
-
 package struct EthernetAddress: Hashable, Sendable, BinaryCodable {
     package let bytes: [UInt8]
 

@@ -1,19 +1,6 @@
 import Posix
 import Raft
 
-/// The receive counters of a TCP socket, from sock_diag and its `tcp_info`.
-package struct TCPReceiveCounters: Equatable, Sendable {
-    /// The bytes that were received in order, plus those that the peer has acknowledged.
-    package var transferredBytes: UInt64 = 0
-    /// This includes the segments that the socket has discarded.
-    package var dataSegments: UInt32 = 0
-    package var outOfOrderSegments: UInt32 = 0
-    package var sinceLastAcceptedAck: Nanoseconds = .zero
-    package var hasUnreadBytes: Bool = false
-
-    package init() {}
-}
-
 /// Finds stale sockets, whose connections a lone holder has rebuilt and continued. The Raft log does not record such a
 /// holder, but a stale socket has outdated sequence numbers, and so rejects every retransmission.
 struct StaleCopyDetector {

@@ -31,7 +31,7 @@ struct ConnectionRebuildDriver: ~Copyable {
         var check: StaleResponseCheck?
     }
 
-    private(set) var outcome = ConnectionRebuildStateMachine.Outcome()
+    private(set) var outcome = ConnectionRebuildOutcome()
     /// The connections that were restored, and of which no other copy may continue.
     private(set) var restored: Set<TCPFlow> = []
     /// Whether the other connections are left alone, because their owner may yet return.

@@ -25,17 +25,6 @@ package struct ConnectionRebuildStateMachine: Sendable {
         case allowResets(ending: [ConnectionRebuildRecord])
     }
 
-    package struct Outcome: Sendable {
-        /// The number of the dead machine's connections that were restored on this node. One that awaits a
-        /// retransmission may still be reset later, and is then also counted as ended.
-        package var restored = 0
-        package var ended = 0
-        /// The number of connections that the client had already closed, or replaced by a new one from the same port.
-        package var gone = 0
-
-        package init() {}
-    }
-
     package enum Limit {
         /// The number of a dead machine's clients that are probed for their TCP sequence numbers before their responses
         /// are read.
@@ -55,7 +44,7 @@ package struct ConnectionRebuildStateMachine: Sendable {
         var probesSent = 0
     }
 
-    package private(set) var outcome = Outcome()
+    package private(set) var outcome = ConnectionRebuildOutcome()
     package private(set) var isFinished = false
     private var pending: [ConnectionRebuildRecord.Flow: PendingConnection] = [:]
     private var unprobed: ArraySlice<ConnectionRebuildRecord.Flow>

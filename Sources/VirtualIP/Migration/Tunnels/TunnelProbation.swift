@@ -58,7 +58,7 @@ struct TunnelProbation: ~Copyable {
         }
         if !complete.isEmpty { host.adopt(tunnels: complete) }
         if !failed.isEmpty { resetter.add(ConnectionRebuildRecord.all(of: failed)) }
-        var outcome = ConnectionRebuildStateMachine.Outcome()
+        var outcome = ConnectionRebuildOutcome()
         (outcome.restored, outcome.ended) = (complete.count, failed.count / 2)
         stats.add(outcome)
     }

@@ -35,7 +35,7 @@ package struct TunnelRebuildStateMachine: Sendable {
         var rounds = 0
     }
 
-    package private(set) var outcome = ConnectionRebuildStateMachine.Outcome()
+    package private(set) var outcome = ConnectionRebuildOutcome()
     /// The connections of the tunnels that cannot continue.
     package private(set) var ended: [Flow] = []
     /// The undecided tunnels, by the flow of their client.

@@ -3,6 +3,7 @@ import Control
 import Model
 import Posix
 import Raft
+import State
 import TLS
 import Testing
 import VirtualIP

@@ -1,4 +1,5 @@
 import Control
+import Model
 import Testing
 
 /// The suite `databases` runs these checks against real servers.

@@ -1,4 +1,5 @@
 import Control
+import Model
 import Posix
 
 /// The machines behind an upstream, and the requests that they serve. Requests are modelled as a fluid.

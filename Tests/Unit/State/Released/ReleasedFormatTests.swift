@@ -1,7 +1,7 @@
 import Admin
-import Control
 import Glibc
 import Model
+import Node
 import Posix
 import Raft
 import State

@@ -56,7 +56,7 @@ final class ObedientProvider: VirtualIPProvider {
         return LoanMove([address], to: peer)
     }
 
-    private func holds(withPass pass: ExclusiveAddresses.Pass) -> Bool {
+    private func holds(withPass pass: ExclusiveAddressPass) -> Bool {
         turn { $0.exclusive.update([address: pass], among: [address]) }
         return controller.held == [address]
     }
@@ -66,7 +66,7 @@ final class ObedientProvider: VirtualIPProvider {
             _ = recallLoan()
             conditions.loans[address]?.isRecalled = false
         }
-        let old = ExclusiveAddresses.Pass(claimUntil: .zero, keepUntil: .distantFuture)
+        let old = ExclusiveAddressPass(claimUntil: .zero, keepUntil: .distantFuture)
         #expect(holds(withPass: old))
         #expect(!holds(withPass: .expired))
         #expect(!holds(withPass: old))

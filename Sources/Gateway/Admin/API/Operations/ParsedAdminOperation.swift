@@ -4,7 +4,7 @@ import Model
 import Posix
 import Raft
 import State
-import VirtualIP
+import VirtualIPModel
 
 /// A parsed admin API request: the operation together with its validated arguments.
 package enum ParsedAdminOperation: Sendable {
@@ -17,7 +17,7 @@ package enum ParsedAdminOperation: Sendable {
     case access(AdminAccessOperation)
     case node
     case upgrade
-    case orderAddresses(LoneHolder.Order)
+    case orderAddresses(LoneHolderOrder)
     case status(AdminServices.Consistency)
     case health(AdminServices.Consistency)
     case configuration(ConfigurationOperation)

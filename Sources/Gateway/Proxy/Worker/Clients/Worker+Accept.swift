@@ -3,7 +3,7 @@ import HTTP
 import Model
 import Posix
 import Synchronization
-import VirtualIP
+import VirtualIPConnections
 
 /// Accepting client connections. This is where the path of a request starts; it continues in `Worker+Requests.swift`.
 extension Worker where E: ~Copyable {

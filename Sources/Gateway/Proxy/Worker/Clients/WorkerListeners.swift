@@ -2,7 +2,7 @@ import Glibc
 import HTTP
 import Posix
 import TLS
-import VirtualIP
+import VirtualIPConnections
 
 /// The listening sockets of one worker.
 struct WorkerListeners {

@@ -1,5 +1,5 @@
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// A worker's periodic scan that publishes its connections to other nodes (`ConnectionRebuildPublisher`),
 /// so that they can be rebuilt if this machine dies.

@@ -1,6 +1,6 @@
 import CLinux
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// A worker's periodic scan for idle client connections, whose descriptors it passes to the guard process
 /// (`DescriptorStore`) so that they survive if this process is killed.

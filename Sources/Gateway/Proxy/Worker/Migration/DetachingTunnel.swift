@@ -1,4 +1,4 @@
-import VirtualIP
+import VirtualIPConnections
 
 /// A tunnel whose sockets the engine is still releasing. Its client slot stays in use until both have come back.
 struct DetachingTunnel {

@@ -1,6 +1,6 @@
 import CLinux
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// Tracks what has been published to other nodes about one client connection, and decides when to publish it again.
 package struct PublishedConnectionState {

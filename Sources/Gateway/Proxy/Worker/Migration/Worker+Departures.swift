@@ -2,7 +2,7 @@ import Glibc
 import HTTP
 import Model
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// Connection migration: detaches client connections that continue on another node or in a new process, and adopts
 /// those that arrive.

@@ -1,6 +1,6 @@
 import HTTP
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// Planned moves of virtual addresses: lets requests finish, and ends the client connections that cannot migrate.
 ///

@@ -1,5 +1,5 @@
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// Runs the scans that let connections survive a killed process or a dead machine. They need a drained engine, because
 /// the input in an unprocessed completion already counts as consumed.

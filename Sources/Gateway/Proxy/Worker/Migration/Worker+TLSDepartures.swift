@@ -1,6 +1,6 @@
 import Model
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// The special handling of TLS connections in moves and upgrades. They take their keys along, which exist only once
 /// the handshake is complete.

@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 import Synchronization
-import VirtualIP
+import VirtualIPConnections
 
 /// Detaches tunnels that continue on another node or in a new process, and adopts those that arrive. A tunnel leaves at
 /// once, with the bytes that this worker holds, because a busy one may never be without any.

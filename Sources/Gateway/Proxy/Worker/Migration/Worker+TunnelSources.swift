@@ -1,7 +1,7 @@
 import HTTP
 import Model
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// Tunnels whose connection to the backend comes from the client's virtual address (`sourceAddress: "virtual"`).
 extension Worker where E: ~Copyable {

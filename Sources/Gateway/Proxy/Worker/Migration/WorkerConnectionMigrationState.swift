@@ -1,5 +1,5 @@
 import Posix
-import VirtualIP
+import VirtualIPConnections
 
 /// A worker's state while virtual addresses move to another node, or client connections migrate to a new process.
 struct WorkerConnectionMigrationState {

@@ -7,7 +7,7 @@ import Raft
 import VirtualIP
 
 /// The components of a running node that its threads share. `GatewayNode` creates and stops them.
-struct NodeContext: Sendable {
+final class NodeContext: Sendable {
     let configuration: NodeConfiguration
     let configPath: String
     let seed: SeedConfiguration?
@@ -36,6 +36,39 @@ struct NodeContext: Sendable {
     let renewals = SharedRegistrationRenewals()
     let encryptionKeys = EncryptionKeyInbox()
     let problems: SharedProblemState = SharedProblemState()
+
+    init(
+        configuration: NodeConfiguration, configPath: String, seed: SeedConfiguration?, isUpgrade: Bool,
+        events: Mailbox<ControlLoop.Event>, view: SharedClusterStateView, dataPlane: DataPlaneState,
+        workers: WorkerPool, prober: HealthProber, names: DNSResolverThread, raft: RaftNode<GatewayRaftApplication>,
+        mover: VirtualIPMover, exclusiveAddresses: ExclusiveAddressDriver, limits: RateLimitController,
+        hosts: HostAddressCache, requests: RequestQueryController, probes: ProbeController,
+        confirmations: ChangeConfirmationController, descriptorStore: DescriptorStore?, crashes: CrashFile,
+        addressProblems: VirtualIPProblemReporter, setGuardPeers: @escaping @Sendable ([SocketAddress]) -> Void
+    ) {
+        self.configuration = configuration
+        self.configPath = configPath
+        self.seed = seed
+        self.isUpgrade = isUpgrade
+        self.events = events
+        self.view = view
+        self.dataPlane = dataPlane
+        self.workers = workers
+        self.prober = prober
+        self.names = names
+        self.raft = raft
+        self.mover = mover
+        self.exclusiveAddresses = exclusiveAddresses
+        self.limits = limits
+        self.hosts = hosts
+        self.requests = requests
+        self.probes = probes
+        self.confirmations = confirmations
+        self.descriptorStore = descriptorStore
+        self.crashes = crashes
+        self.addressProblems = addressProblems
+        self.setGuardPeers = setGuardPeers
+    }
 
     /// Completes an admin operation on the control thread, because its work would delay the consensus thread.
     func complete<Value>(

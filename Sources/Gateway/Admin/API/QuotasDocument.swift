@@ -36,7 +36,9 @@ package struct QuotasDocument: Codable, Sendable {
                         resetsAt: current.resetsAt.description))
             }
         }
-        entries.sort { ($1.used * $0.requests, $0.consumer, $0.limit) < ($0.used * $1.requests, $1.consumer, $1.limit) }
+        entries = entries.sorted {
+            ($1.used * $0.requests, $0.consumer, $0.limit) < ($0.used * $1.requests, $1.consumer, $1.limit)
+        }
         quotas = Array(entries.prefix(Self.maxEntries))
     }
 }

@@ -4,7 +4,7 @@ import State
 import TLS
 
 /// A change, with everything that is needed to judge it.
-package enum ProposedChange: Sendable {
+package indirect enum ProposedChange: Sendable {
     case configuration(ConfigurationDifference, ProbeReport)
     case certificate(String, CertificateSummary, ClusterState, GatewayConfiguration?)
     case backendMode([BackendKey], BackendAdminMode, StatusDocument)

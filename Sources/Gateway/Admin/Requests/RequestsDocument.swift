@@ -1,4 +1,5 @@
 import Model
+import Posix
 import Raft
 
 /// The response to `GET /v1/requests`.
@@ -58,7 +59,7 @@ package struct RequestGathering: Sendable {
         if !query.cursor.positions.isEmpty { document.missed += result.requests.count - document.requests.count }
         document.cursor = cursor.description
         document.unanswered += waiting.values.map { .init(node: $0, reason: Silence.timedOut.rawValue) }
-        document.unanswered.sort { $0.node < $1.node }
+        document.unanswered = document.unanswered.sorted { $0.node < $1.node }
         return document
     }
 }

@@ -108,7 +108,7 @@ extension Route {
     fileprivate func hasConditions(of other: Route) -> Bool {
         func normalized(_ match: RouteMatchConditions) -> RouteMatchConditions {
             var match = match
-            match.methods.sort()
+            match.methods = match.methods.sorted()
             match.headers = match.headers.map { .init(name: $0.name.lowercased(), test: $0.test) }.sorted {
                 $0.name < $1.name
             }

@@ -29,7 +29,7 @@ package struct GatewayConfiguration: Equatable, Sendable {
     /// The routes of the main file, followed by those of each part that has any.
     package var routesByFile: [RoutesOfFile]
     /// The settings of `routeDefaults` that also shape the 404 for a request without a route.
-    package var unmatchedBehavior = RouteBehavior.none
+    @Indirect package var unmatchedBehavior: RouteBehavior = .none
     /// The named groups of backends. Names are unique. An upstream that no route uses is allowed, and its backends are
     /// still health-checked.
     package var upstreams: [Upstream]
@@ -37,8 +37,8 @@ package struct GatewayConfiguration: Equatable, Sendable {
     package var clients: ClientPolicy
     /// The request ID and trace context settings. They apply to all requests, even those that match no route.
     package var tracing: TracingPolicy
-    package var traceExport: TraceExportSettings?
-    package var notifications: NotificationSettings = NotificationSettings()
+    @Indirect package var traceExport: TraceExportSettings? = nil
+    @Indirect package var notifications: NotificationSettings = NotificationSettings()
     /// The rate limits that routes can refer to. Their names are unique.
     package var rateLimits: [RateLimit]
     /// The auth providers that routes can refer to. Their names are unique.

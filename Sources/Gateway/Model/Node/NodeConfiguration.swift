@@ -25,7 +25,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// be set.
     package var adminTLS: Bool
     /// The admin API's listener for other machines, if any. The paths are resolved like `dataDirectory`.
-    package var remoteAdmin: RemoteAdminSettings?
+    @Indirect package var remoteAdmin: RemoteAdminSettings? = nil
     /// All voters of the cluster, including this node, sorted by ID. Empty in a file from `gwnode init` or `gwnode join`.
     package var peers: [Peer]
     /// Whether this node, instead of bootstrapping a cluster, waits for `gwnode members add` to add it to a running
@@ -33,7 +33,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     package var join: Bool
     /// The files for mutual TLS between nodes, or nil to leave that to the cluster's own CA. The paths are resolved like
     /// `dataDirectory`.
-    package var certificate: NodeCertificateFiles?
+    @Indirect package var certificate: NodeCertificateFiles? = nil
     package var allowsPlaintextPeers: Bool
     /// Whether the nodes must use TLS, and only the cluster's own CA can give them certificates.
     package var needsClusterAuthority: Bool {
@@ -46,7 +46,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// If nil, a file in the data directory is used.
     package var encryptionKey: String?
     package var encryptionKeyPath: String { encryptionKey ?? "\(dataDirectory)/encryption.key" }
-    package var virtualAddress: VirtualIPProviderSettings
+    @Indirect package var virtualAddress: VirtualIPProviderSettings
     /// Whether this node only votes: it serves no clients, holds no virtual address and does not stay the leader.
     package var isWitness: Bool
     package var timing: FailoverTimingProfile
@@ -78,7 +78,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// The space for buffered bodies. The directory is resolved like `dataDirectory`.
     package var buffering: NodeBufferingSettings
     /// The access log settings, or nil if requests are not logged. A file path is resolved like `dataDirectory`.
-    package var accessLog: AccessLogOptions?
+    @Indirect package var accessLog: AccessLogOptions? = nil
     /// The program that the leader runs once for each autoscaling decision, if any.
     package var scalingHook: Hook?
     /// The program that the leader runs to add and remove the TXT records of dns-01 challenges, if any.
@@ -96,7 +96,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// The directories in or below which routes may serve files.
     package var fileRoots: [String]
     /// The kubeconfig, resolved like `dataDirectory`, or nil to use the service account of this node's pod.
-    package var kubeconfig: KubeconfigSettings?
+    @Indirect package var kubeconfig: KubeconfigSettings? = nil
 
     package struct Identity: Equatable, Sendable {
         package var id: NodeID

@@ -12,7 +12,7 @@ final class ProbeController: Sendable {
     typealias Completion = @Sendable (ProbeReport) -> Void
 
     private enum Event: Sendable {
-        case start(ConfigurationDifference, Completion)
+        indirect case start(ConfigurationDifference, Completion)
         case message([UInt8], from: NodeID)
         case localAnswer(ProbeMessage)
         case stop

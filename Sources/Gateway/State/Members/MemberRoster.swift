@@ -40,7 +40,7 @@ package struct MemberRoster: Equatable, Sendable {
         addressBook += members.filter { !known.contains($0.key) }.map {
             PeerAddress(id: $0.key, address: $0.value.raft)
         }
-        addressBook.sort { $0.id < $1.id }
+        addressBook = addressBook.sorted { $0.id < $1.id }
     }
 
     package func encoded() -> [UInt8] {

@@ -27,7 +27,7 @@ package struct NodeImpairments: Equatable, Sendable, CustomStringConvertible {
         all.removeAll { $0.name == impairment.name }
         guard impairment.count > 0 else { return }
         all.append(impairment)
-        all.sort { left, right in (left.rule.rank ?? .max, left.name) < (right.rule.rank ?? .max, right.name) }
+        all = all.sorted { left, right in (left.rule.rank ?? .max, left.name) < (right.rule.rank ?? .max, right.name) }
     }
 
     package subscript(condition: NodeCondition) -> NodeImpairment? { all.first { $0.name == condition.rawValue } }

@@ -5,7 +5,7 @@ import Posix
 
 /// A parsed request that reads or changes the configuration's files.
 package struct ConfigurationOperation: Sendable {
-    package enum Action: Sendable {
+    package indirect enum Action: Sendable {
         /// Reads a file at the given revision, or in force if the revision is nil.
         case read(ConfigurationRevision?, asJSON: Bool)
         case history

@@ -7,7 +7,7 @@ import State
 import VirtualIPModel
 
 /// A parsed admin API request: the operation together with its validated arguments.
-package enum ParsedAdminOperation: Sendable {
+package indirect enum ParsedAdminOperation: Sendable {
     case dashboard
     case liveness
     case readiness

@@ -26,9 +26,9 @@ package struct SubjectPattern: Hashable, Sendable, CustomStringConvertible {
                 if isOfIssuer { issuerAttributes.append(attribute) } else { attributes.append(attribute) }
             }
         }
-        attributes.sort()
-        issuerAttributes.sort()
-        alternativeNames.sort()
+        attributes = attributes.sorted()
+        issuerAttributes = issuerAttributes.sorted()
+        alternativeNames = alternativeNames.sorted()
     }
 
     package var description: String {

@@ -14,7 +14,7 @@ package struct Upstream: Equatable, Sendable {
     /// The Kubernetes Services among the backends. In the routing table, their endpoints are added to `backends`.
     package var kubernetes: [KubernetesBackend] = []
     /// The active health check. If nil, backends count as usable until requests to them fail.
-    package var health: HealthCheck?
+    @Indirect package var health: HealthCheck? = nil
     package var timeouts: UpstreamTimeouts
     /// The number of other backends that a request may be retried on after the first one fails, 0…10. A request is only
     /// retried if it was never sent, or if it is idempotent and no byte of a response arrived.
@@ -25,13 +25,13 @@ package struct Upstream: Equatable, Sendable {
     /// The time over which a recovered backend ramps up to its full share of requests. Zero disables slow start.
     package var slowStart: Nanoseconds
     /// The sticky session settings. If nil, the balancing algorithm alone picks the backend for each request.
-    package var sticky: StickySessionSettings?
+    @Indirect package var sticky: StickySessionSettings? = nil
     /// The autoscaling policy, or nil if autoscaling is off.
-    package var scaling: ScalingPolicy?
+    @Indirect package var scaling: ScalingPolicy? = nil
     /// The version of the PROXY header to send to backends, or nil to send none.
     package var proxyProtocol: ProxyHeaderVersion?
     /// The TLS settings for backend connections, or nil for plain TCP.
-    package var tls: TLSClientSettings?
+    @Indirect package var tls: TLSClientSettings? = nil
     package var version: BackendProtocol
     package var http2 = BackendHTTP2Settings.standard
     /// Applies only if `version` is `fastcgi`.
@@ -44,7 +44,7 @@ package struct Upstream: Equatable, Sendable {
     /// The networks to which a grant confines the backends, or nil if they may be anywhere.
     package var grantedNetworks: [IPNetwork]?
     /// The check of a stored part whose program is not granted. It applies only below feature level 5.
-    package var ungrantedCheck: HealthCheck?
+    @Indirect package var ungrantedCheck: HealthCheck? = nil
 
     package init(
         name: String, algorithm: BalancingAlgorithm = .roundRobin, backends: [Backend],

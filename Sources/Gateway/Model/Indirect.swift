@@ -1,7 +1,7 @@
-/// Stores a large value on the heap, with copy-on-write, so that copying or comparing a route costs one reference for it
-/// instead of dozens.
+/// Stores a large value on the heap, with copy-on-write, so that copying or comparing its owner costs one reference for
+/// it instead of dozens. That also saves the compiler the code for them, in every type that contains the owner.
 @propertyWrapper
-package struct Indirect<Value: Hashable & Sendable>: Hashable, @unchecked Sendable {
+package struct Indirect<Value: Equatable & Sendable>: Equatable, @unchecked Sendable {
     private final class Box {
         var value: Value
 
@@ -23,6 +23,8 @@ package struct Indirect<Value: Hashable & Sendable>: Hashable, @unchecked Sendab
     package static func == (left: Self, right: Self) -> Bool {
         left.box === right.box || left.box.value == right.box.value
     }
+}
 
+extension Indirect: Hashable where Value: Hashable {
     package func hash(into hasher: inout Hasher) { hasher.combine(box.value) }
 }

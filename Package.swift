@@ -14,8 +14,8 @@ let strict: [SwiftSetting] =
 /// Modules off the request path are optimised for size, which takes less time to compile.
 let controlPlane = strict + [.unsafeFlags(["-Osize"], .when(configuration: .release))]
 
-/// The commands parse arguments, wait for a node and print. Optimising them would keep one core busy for a minute at the end of
-/// every build.
+/// The commands parse arguments, wait for a node and print, and a conversion runs once. Optimising them would keep one core busy
+/// for minutes in every build.
 let unoptimised = strict + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 
 /// Tests are compiled without optimisation and in batches, which halves the time until they run. Batches are large because each
@@ -127,7 +127,7 @@ let package = Package(
                 "HTTP", "Model", "Configuration", "State", "CCompression", "CLinux", "Dashboard", "Posix", "Raft",
                 "TLS", "VirtualIPConnections", "VirtualIPModel",
             ], links: ["z"]),
-        gateway("Convert", uses: ["Configuration", "HTTP", "Model", "Posix"]),
+        gateway("Convert", uses: ["Configuration", "HTTP", "Model", "Posix"], settings: unoptimised),
         gateway("Node", uses: gatewayModules + ["CLinux", "VirtualIP", "Raft", "TLS", "Posix"]),
         .target(
             name: "gwnode",

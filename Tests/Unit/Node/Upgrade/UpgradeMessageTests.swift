@@ -1,3 +1,4 @@
+import Control
 import HTTP
 import Model
 import Node

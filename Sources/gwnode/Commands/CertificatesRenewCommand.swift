@@ -51,10 +51,7 @@ struct CertificatesRenewCommand: Command {
 
     private func certificate(_ client: ClusterAdminClient) throws(CommandError) -> Managed {
         let document = try client.send(expecting: StoredCertificatesDocument.self, .get("/v1/certificates"))
-        guard let all = document.acme else {
-            throw CommandError(.failure, "this node cannot renew certificates on request; upgrade the cluster first")
-        }
-        if let managed = all.first(where: { $0.hosts.contains(name) }) { return managed }
+        if let managed = document.acme.first(where: { $0.hosts.contains(name) }) { return managed }
         let isStored: Bool = document.certificates.contains { $0.name.lowercased() == name }
         let hint: String = isStored ? "replace it with `gwnode certificates add`" : "see `gwnode certificates list`"
         throw CommandError(.failure, "\(printable(name)) is not a certificate from ACME; \(hint)")

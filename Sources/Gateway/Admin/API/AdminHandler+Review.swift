@@ -62,7 +62,7 @@ extension ParsedAdminOperation {
     fileprivate func proposedChange(in status: StatusDocument) -> ProposedChange? {
         switch self {
         case .setMode(let backend, let mode): return .backendMode([backend], mode, status)
-        case .changeMember(let request, _, _): return request.proposedChange(in: status)
+        case .changeMember(let request, _): return request.proposedChange(in: status)
         case _: return nil
         }
     }

@@ -138,6 +138,8 @@ final class UpgradeDriver {
             return newProcess.send(.offer(offer)) ? nil : .exited
         case .prepared(let version):
             newProcessReadsAdmissions = !Self.versionsWithoutAdmissions.contains(version)
+            let participant: UpgradeParticipant = .init(.newProcess, pid: newProcess.pid ?? 0, version: version)
+            if let reason = UpgradeParticipant.refusal(among: [participant]) { return .refused(reason) }
             return .prepared(version: version)
         case .refused(let reason): return .refused(reason)
         case .consensusStarted: return .consensusStarted

@@ -18,6 +18,8 @@ package final class UpgradePredecessorProcess: Sendable {
     private let openChannel: Lock<DescriptorChannel?>
     private let receivedOffer: Lock<UpgradeOffer?> = Lock(nil)
     let preflight = UpgradePreflight()
+    /// The old process is the parent only until this one detaches.
+    private let pid: pid_t = getppid()
 
     /// Whether the old process raises the feature level by itself, so that taking over changes nothing about that.
     package var raisesLevel: Bool { preflight.raisesLevel }
@@ -55,9 +57,12 @@ package final class UpgradePredecessorProcess: Sendable {
     ///
     /// - Parameter localOffer: This process's settings, which must be compatible with those of the old process.
     func takeOver(
-        _ node: NodeConfiguration, _ localOffer: UpgradeOffer, version: String
+        _ node: NodeConfiguration, path: String, _ localOffer: UpgradeOffer, version: String
     ) throws(StartupError) -> InheritedNodeState {
         let offer: UpgradeOffer = try self.offer()
+        let finder: UpgradeParticipantFinder = UpgradeParticipantFinder(
+            oldProcess: pid, nodeFile: path, guardTarget: node.virtualAddress.guardTarget)
+        try refuseOlder(finder.find())
         if let reason = preflight.blocker(node) { throw StartupError(reason) }
         if !offer.hasRemoteAdmin, let reason = node.newRemoteAdminProblem { throw StartupError(reason) }
         // This check comes last, because the Debian package restarts the service if the versions are incompatible.
@@ -69,6 +74,8 @@ package final class UpgradePredecessorProcess: Sendable {
             switch try receiveMessage(for: Self.receiveTimeout) {
             case (.listeners(let address), let sockets): listeners[address, default: []] += sockets
             case (.state(let state), let descriptors):
+                // This catches a guard that the finder may not inspect. The old process then rolls back.
+                if let identity = state.guardWatch?.identity { try refuseOlder([UpgradeParticipant(identity)]) }
                 guard let inherited = InheritedNodeState(state, descriptors, listeners: listeners) else {
                     throw StartupError("the running node sent incomplete data")
                 }
@@ -76,6 +83,10 @@ package final class UpgradePredecessorProcess: Sendable {
             case _: throw StartupError("the running node sent an unexpected message")
             }
         }
+    }
+
+    private func refuseOlder(_ participants: [UpgradeParticipant]) throws(StartupError) {
+        if let reason = UpgradeParticipant.refusal(among: participants) { throw StartupError(reason) }
     }
 
     /// Tells the old process that it need not roll back, which is the last message to it.

@@ -1,15 +1,21 @@
-"""Upgrades a service that has a dynamic user, as the units of versions up to 0.2.0 do.
+"""Installs the package over a service that has a dynamic user, as the units of versions up to 0.2.0 do.
 
-The program is the current one, so that this needs no release. rolling_upgrade.py starts from a released package.
+The program is the current one, because no test runs those versions.
 """
 
 from lab.checks import check
-from packaged import ACCESS_LOG, NODE_FILE, example
+from packaged import ACCESS_LOG, example
 
 UNIT = "/lib/systemd/system/gwnode.service"
 FORMER_UNIT = (
     "/gwnode-prepare/d; /^ExecStopPost=/d; /DirectoryMode=/d; s/^User=.*/DynamicUser=yes/; s/^UMask=.*/UMask=0077/"
 )
+OVERRIDE = "/run/systemd/system/gwnode.service.d/dynamic-user.conf"
+# The installation of 0.4.0 has written this for a running node.
+KEPT_USER = f"""[Service]
+DynamicUser=yes
+ExecStopPost=-+/bin/sh -c '[ "$$SERVICE_RESULT" != success ] || {{ rm {OVERRIDE} && systemctl daemon-reload; }}'
+"""
 
 
 def start_with_dynamic_user(node, package):
@@ -40,17 +46,21 @@ def check_static_user(node):
     node.run(f"setpriv --reuid=nobody --regid=gwnode --clear-groups cat {ACCESS_LOG}")
 
 
+def is_refused_and_keeps_serving(node, package):
+    pid = node.pid()
+    node.run("gwnode consumers add before")
+    check("the installation names the way out", holds="upgrade all nodes to 0.4.0 first" in node.install(package))
+    node.run("systemctl daemon-reload; systemctl start gwnode; gwnode consumers add refused")
+    check_data(node, "before", "refused")
+    check("the old process keeps its directories", holds=node.pid() == pid and node.succeeds("test -L /var/lib/gwnode"))
+
+
 def keeps_its_user_until_the_restart(node, package):
     uid, invocation = node.uid(), node.show("InvocationID")
-    node.run("gwnode consumers add before")
-    node.write("/etc/systemd/system/gwnode.service.d/paths.conf", "[Service]\nReadWritePaths=/mnt\n")
-    node.run(f"systemctl daemon-reload; sed -i s,/var/log/,/var/log/private/, {NODE_FILE}")
-    output = node.install(package)
-    for warning in "files in /mnt", "a path with /private/":
-        check(f"the installation warns of {warning}", holds=warning in output)
-    node.run(f"sed -i s,/private/,/, {NODE_FILE}")
-    node.run("systemctl daemon-reload; systemctl reload gwnode; gwnode consumers add between")
-    check("the node was upgraded in place", holds=(node.uid(), node.show("InvocationID")) == (uid, invocation))
+    node.write(OVERRIDE, KEPT_USER)
+    node.install(package)
+    node.run("systemctl reload gwnode; gwnode consumers add between")
+    check("the service keeps running", holds=(node.uid(), node.show("InvocationID")) == (uid, invocation))
     pid = node.pid()
     node.run(f"kill -KILL {pid}")
     node.wait_for("a new process", lambda: node.pid() not in (0, pid))
@@ -62,11 +72,10 @@ def keeps_its_user_until_the_restart(node, package):
 
 
 def returns_to_the_dynamic_user(node):
-    """Dpkg unpacks the older version, and then runs this script of the newer one."""
-    node.run(f"cp former.service {UNIT}; /var/lib/dpkg/info/gwnode.postrm upgrade 0.2.0")
-    node.run("systemctl daemon-reload; systemctl reload gwnode; gwnode consumers add downgraded")
-    check("a downgrade moves the data back", holds=node.succeeds("test -L /var/lib/gwnode"))
-    check_data(node, "before", "downgraded")
+    """Under the former unit, systemd moves the directories back."""
+    node.run(f"systemctl stop gwnode; cp former.service {UNIT}; systemctl daemon-reload; systemctl start gwnode")
+    node.run("test -L /var/lib/gwnode")
+    check_data(node, "before")
 
 
 def completes_an_interrupted_move(node, package):
@@ -77,14 +86,14 @@ def completes_an_interrupted_move(node, package):
         echo '/srv/disk /var/lib/private/gwnode none bind' >> /etc/fstab""")
     for _ in range(2):
         node.machine.reboot()
-        check_data(node, "before", "downgraded")
+        check_data(node, "before", "between")
         check_static_user(node)
     check("the data stays on its disk", holds=node.succeeds("test /srv/disk/identity -ef /var/lib/gwnode/identity"))
 
 
 def upgrades(node, package):
     start_with_dynamic_user(node, package)
+    is_refused_and_keeps_serving(node, package)
     keeps_its_user_until_the_restart(node, package)
     returns_to_the_dynamic_user(node)
     completes_an_interrupted_move(node, package)
-    returns_to_the_dynamic_user(node)

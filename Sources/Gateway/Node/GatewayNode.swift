@@ -388,7 +388,6 @@ package final class GatewayNode: Sendable {
 
     private func confirmUpgrade(to oldProcess: UpgradePredecessorProcess) {
         oldProcess.confirm()
-        if let process = oldProcess.preflight.processWithoutCutoffs { dataPlane.addReplacedProcess(.process(process)) }
         isProvenFlag.store(true, ordering: .releasing)
     }
 }

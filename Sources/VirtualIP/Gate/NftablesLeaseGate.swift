@@ -13,6 +13,8 @@ package struct NftablesLeaseGate: ~Copyable {
     /// The time that submitting a lease renewal to nftables may take. Set element timeouts are shortened by this
     /// amount, so that they do not outlast the lease.
     private static let tolerance = Nanoseconds.milliseconds(1)
+    /// The number of addresses whose transaction fits into `tolerance`.
+    private static let addressesWithoutExtraTime: Int = 16
     /// The time that each further address adds to a transaction.
     private static let timePerAddress = Nanoseconds.microseconds(12)
     private static let maxAttempts = 5
@@ -57,8 +59,6 @@ package struct NftablesLeaseGate: ~Copyable {
             // An address from an earlier process may still be assigned, so keep the existing rules. A packet could slip
             // through while they are replaced.
             try kernelTable.commit("close the gate \(table)") { batch in
-                // The table of an earlier version lacks some sets.
-                for set in NftablesBatch.AddressSet.gateSets { batch.add(set) }
                 batch.clear(.alive4)
                 batch.clear(.alive6)
             }
@@ -99,7 +99,7 @@ package struct NftablesLeaseGate: ~Copyable {
     package var maxEarlyClose: Nanoseconds? { timeouts.maxEarlyClose.map { $0 + Self.extraTime(for: openUntil.count) } }
 
     private static func extraTime(for addressCount: Int) -> Nanoseconds {
-        timePerAddress * UInt64(max(addressCount - legacyMaxVirtualAddresses, 0))
+        timePerAddress * UInt64(max(addressCount - addressesWithoutExtraTime, 0))
     }
 
     /// Returns the name of the gate's table. It includes the interface in the gateway's node file, if that is another

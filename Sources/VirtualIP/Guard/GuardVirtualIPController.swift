@@ -57,7 +57,7 @@ package final class GuardVirtualIPController: VirtualIPController {
 
     package var guardIdentity: GuardPIDAndVersion? { supervisor.view.identity }
 
-    package var canHoldAlone: Bool { supervisor.view.state?.localLease ?? .unsupported != .unsupported }
+    package var canHoldAlone: Bool { supervisor.view.state != nil }
 
     /// The addresses that the guard holds under a local lease, with its end. After an upgrade, they are the previous
     /// process's.
@@ -81,10 +81,6 @@ package final class GuardVirtualIPController: VirtualIPController {
 
     package func configure(addresses: [IPAddress], ports: ServedPorts) {
         configured = addresses
-        // `config apply` refuses this, but cannot know the guard of a node that it does not reach.
-        if let limit = guardIdentity?.maxAddresses, addresses.count > limit {
-            supervisor.replaceGuard("is too old for more than \(limit) virtual addresses")
-        }
         supervisor.set(addresses: addresses, networks: networks)
     }
 
@@ -131,10 +127,6 @@ package final class GuardVirtualIPController: VirtualIPController {
             holdsUntil: held(in: view).isEmpty ? nil : view.state?.holdsUntil, at: now,
             isBusy: { view.identity.map { identity in ProcessHandle.isBusy(identity.pid) } ?? false })
         if verdict.mustBeReplaced { supervisor.replaceGuard("does not respond") }
-
-        if view.resignation == .carrierLost, supervisor.hasStaleInterface() {
-            supervisor.replaceGuard("uses an interface that no longer exists")
-        }
 
         var turn = VirtualIPTurnResult(
             nextDeadline: verdict.nextCheck, resignation: view.resignation,

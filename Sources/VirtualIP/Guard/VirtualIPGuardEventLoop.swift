@@ -131,7 +131,7 @@ final class VirtualIPGuardEventLoop {
             resignation: resignation)
         state.localLease =
             switch command.share.tenure {
-            case .sole, .shared, .borrowed: .supported
+            case .sole, .shared, .borrowed: .unused
             case .alone: .inUse
             case .anycast: .anycast
             }

@@ -22,7 +22,7 @@ package struct MessageToVirtualIPGuard: Equatable, Sendable {
     /// The nodes that the guard process notifies when it releases the virtual addresses, or nil if they have not
     /// changed since the previous command.
     package var noticePeers: ReleaseNoticeRecipients?
-    /// The networks of `addresses`. Only a guard that `knowsNetworks` can read a command that has any.
+    /// The networks of `addresses`.
     package var networks: [IPAddress: AddressNetwork] = [:]
 
     package init(
@@ -42,7 +42,6 @@ package struct MessageToVirtualIPGuard: Equatable, Sendable {
 
     package enum Limit {
         package static let maxPeers = 64
-        /// Guards before 0.3.0 read 4096 bytes, which is enough for `legacyMaxVirtualAddresses`.
         package static let maxBytes = VirtualIPGuardChannel.maxDatagramBytes
     }
 
@@ -123,15 +122,14 @@ package enum MessageFromVirtualIPGuard: Equatable, Sendable {
     /// The guard process cannot manage virtual addresses on this machine and exits. `hint` tells the operator how to
     /// fix that.
     case refused(message: String, hint: String)
-    /// The current virtual address problems, which the guard process sends whenever they change. Older gateways ignore
-    /// this report.
+    /// The current virtual address problems, which the guard process sends whenever they change.
     case problems([VirtualIPProblem])
 
-    /// Whether a guard knows `VirtualIPsToHold.alone`, and has such a lease. It is sent in place of a missing
-    /// resignation, because earlier versions read any unknown value there as none.
+    /// Whether a guard has a lease for `VirtualIPsToHold.alone`. It is sent in place of a missing resignation.
     package enum LocalLeaseState: UInt8, Sendable {
-        case unsupported = 0
-        case supported = 0x80
+        /// The report has a resignation instead.
+        case unreported = 0
+        case unused = 0x80
         case inUse = 0x81
         /// The last command was for anycast, with or without a lease.
         case anycast = 0x82
@@ -149,7 +147,7 @@ package enum MessageFromVirtualIPGuard: Equatable, Sendable {
         package var ingressBlock: IngressBlockLevel
         /// The reason why the gateway should give up leadership, or nil if it should not.
         package var resignation: VirtualIPClaimStateMachine.Reason?
-        package var localLease = LocalLeaseState.unsupported
+        package var localLease = LocalLeaseState.unreported
 
         package init(
             sequence: UInt64, fence: VirtualIPFenceKind, held: [IPAddress], holdsUntil: Instant,
@@ -216,7 +214,7 @@ package enum MessageFromVirtualIPGuard: Equatable, Sendable {
             var state = State(
                 sequence: sequence, fence: fence, held: held, holdsUntil: holdsUntil, pendingRemoval: pendingRemoval,
                 ingressBlock: ingressBlock, resignation: VirtualIPClaimStateMachine.Reason(rawValue: code))
-            state.localLease = LocalLeaseState(rawValue: code) ?? .unsupported
+            state.localLease = LocalLeaseState(rawValue: code) ?? .unreported
             self = .state(state)
         case 2:
             // The sender truncates the text at a byte limit, which can split a UTF-8 sequence. The resulting U+FFFD is

@@ -61,7 +61,7 @@ extension VirtualIPGuardSupervisor {
                 let before = state.view.state
                 state.view.state = new
                 if new.held.lacksAny(of: before?.held ?? []) { state.view.reportedLosses += 1 }
-                // A report with a resignation has no room to say whether the guard knows local leases.
+                // A report with a resignation has no room for the state of the local lease.
                 if new.resignation != nil, let before { state.view.state?.localLease = before.localLease }
                 state.view.resignation = new.resignation ?? state.view.resignation
                 if new.sequence == state.view.lastSequence {

@@ -170,13 +170,6 @@ final class VirtualIPGuardSupervisor: Sendable {
         }
     }
 
-    /// Returns true if the guard process predates an upgrade and the interface is up. Call it when the guard reports a
-    /// lost carrier: guards of older versions do not reattach to a recreated interface, and must then be replaced.
-    func hasStaleInterface() -> Bool {
-        guard case .adopted = state.withLock({ $0.process }), var socket = try? NetlinkSocket() else { return false }
-        return (try? socket.isUp(interface: if_nametoindex(interface))) == true
-    }
-
     func updateProblems(_ problems: [VirtualIPProblem]) {
         state.withLock { $0.view.refused = problems.refused }
         onProblemsChanged(problems)
@@ -236,7 +229,7 @@ final class VirtualIPGuardSupervisor: Sendable {
             isShuttingDown: state.isShuttingDown, ingressBlock: state.ingressBlock,
             blockedAddresses: state.blockedAddresses,
             addresses: withSetup ? state.addresses : nil, noticePeers: withSetup ? state.noticePeers : nil)
-        if withSetup, state.view.identity?.knowsNetworks == true { command.networks = state.networks }
+        if withSetup { command.networks = state.networks }
         let allDescriptors = descriptors + state.pendingDescriptors
         defer {
             for descriptor in state.pendingDescriptors { close(descriptor) }

@@ -12,17 +12,6 @@ package struct GuardPIDAndVersion: Codable, Equatable, Sendable {
         self.pid = pid
         self.version = version
     }
-
-    /// Whether the guard can hand the tunnels of a killed gateway to the next holder, which began with version 0.2.0.
-    package var keepsTunnels: Bool { !version.hasPrefix("0.1.") }
-
-    /// Whether the guard checks and restores its nftables table, which began with version 0.3.0.
-    package var repairsFence: Bool { keepsTunnels && !version.hasPrefix("0.2.") }
-
-    /// Whether the guard applies an address's interface and prefix length, which began with version 0.4.0.
-    package var knowsNetworks: Bool { repairsFence && !version.hasPrefix("0.3.") }
-
-    package var maxAddresses: Int { repairsFence ? maxVirtualAddresses : legacyMaxVirtualAddresses }
 }
 
 extension GuardPIDAndVersion: BinaryCodable {

@@ -16,7 +16,7 @@ package enum ClusterProblemEvaluator {
     static let lastResortDelay: Nanoseconds = .seconds(60)
 
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
-        quorum, loneHolders, leader, configuration, addresses, nodes, outdatedGuards, certificateFiles,
+        quorum, loneHolders, leader, configuration, addresses, nodes, certificateFiles,
         managedCertificates, blockedForwarding, missingFailover, brokenLinks, mixedTiming, wrongClocks, failedScaling,
         unavailableUpstreams, upstreamsWithoutSelection, downBackends, busyBackends, unmetNeeds,
         addressesWithoutStandby,
@@ -153,28 +153,6 @@ package enum ClusterProblemEvaluator {
                 subject: subject, severity: .outage,
                 summary: summary + (witness.map { ": the leader \($0.name) is a witness" } ?? ""),
                 effect: "clients of this address get no response", command: "gwnode events")
-        }
-    }
-
-    @Sendable private static func outdatedGuards(_ status: StatusDocument) -> [Finding] {
-        let hasTunnels = status.upstreams.contains { $0.sourceAddress != nil }
-        return status.nodes.compactMap { node in
-            guard node.alive, let identity = node.guard else { return nil }
-            let losesTunnels = hasTunnels && !identity.keepsTunnels
-            let mayLoseFence = node.fence == "kernel" && !identity.repairsFence && identity.version != node.version
-            guard losesTunnels || mayLoseFence else { return nil }
-            let (lack, effect) =
-                losesTunnels
-                ? (
-                    "keep tunnels",
-                    "if the gateway on \(node.name) is killed, its TCP connections and WebSockets are reset"
-                )
-                : ("check its fence", "a firewall reload can remove the kernel fence unnoticed")
-            return Finding(
-                subject: "guard of \(node.name)", severity: .warning,
-                summary: "the guard process of \(node.name) still has version \(identity.version) and cannot \(lack)",
-                effect: "\(effect); restart the node once, which moves its connections to another node first",
-                command: node.remoteCommand("systemctl restart gwnode"), expectation: .notice)
         }
     }
 

@@ -49,13 +49,6 @@ package struct TunnelClosingSchedule: Sendable {
         lost.lazy.filter { cutoffs[$0.key] == nil }.map(\.value.deadline).min() ?? .distantFuture
     }
 
-    /// Whether the tunnels of a backend are closed that was selected until another one replaced it.
-    package var hasClosedFormerPrimary: Bool {
-        recentSelections.contains { upstream, recent in
-            recent.dropLast().contains { cutoffs[BackendKey(upstream: upstream, address: $0)] != nil }
-        }
-    }
-
     /// Finds the lost backends. A backend counts as down only by the cluster's verdict, because one node's checks may be
     /// wrong. Only for a local backend does this node decide.
     package mutating func update(

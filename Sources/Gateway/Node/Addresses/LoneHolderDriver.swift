@@ -83,8 +83,7 @@ final class LoneHolderDriver {
     private var providerProblem: String? {
         guard virtualIP.canHoldAddresses, !virtualIP.canHoldAlone else { return nil }
         if watcher == nil { return "only the provider \"netlink\" can hold addresses without a quorum" }
-        let guardState = virtualIP.guardIdentity == nil ? "is not running" : "dates from before the last upgrade"
-        return "this node cannot hold addresses without a quorum, because its guard process \(guardState); "
+        return "this node cannot hold addresses without a quorum, because its guard process is not running; "
             + "drain the node, then restart it"
     }
 

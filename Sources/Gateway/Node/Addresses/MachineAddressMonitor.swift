@@ -25,7 +25,7 @@ struct MachineAddressMonitor {
         guard var netlink = try? NetlinkSocket(), let present = try? netlink.addresses() else { return }
         var problems: [ClusterProblem] = checkRaftAddress(among: present)
         if let gateway = context.dataPlane.configuration, !node.isWitness {
-            problems += checkListeners(of: gateway, among: present) + checkGuard(for: gateway, among: present)
+            problems += checkListeners(of: gateway, among: present)
         }
         context.dataPlane.vitals.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
     }
@@ -61,25 +61,5 @@ struct MachineAddressMonitor {
                 effect: "no client reaches it there; correct its addresses, or add that one to virtualAddresses",
                 command: "ip -brief address", since: .now())
         }
-    }
-
-    /// A guard outlives an upgrade in place.
-    private func checkGuard(for gateway: GatewayConfiguration, among present: [InterfaceAddress]) -> [ClusterProblem] {
-        guard case .netlink = node.virtualAddress, let identity = context.view.current?.guardIdentity,
-            !identity.knowsNetworks
-        else { return [] }
-        let networks = gateway.addressNetworks
-        let withInterface = gateway.virtualAddresses.first { networks[$0]?.interface != nil }
-        let withRoute = gateway.virtualAddresses.first { present.prefixRoute(for: $0, networks[$0]) != nil }
-        guard let address = withInterface ?? withRoute else { return [] }
-        let setting = withInterface == nil ? "prefix length" : "interface"
-        return [
-            ClusterProblem(
-                Self.subjectPrefix + "guard", withInterface == nil ? .warning : .degraded,
-                summary:
-                    "its guard process still has version \(identity.version), and ignores the \(setting) of \(address)",
-                effect: "clients may not reach that address on this node; restart the node once",
-                command: "systemctl restart gwnode", since: .now())
-        ]
     }
 }

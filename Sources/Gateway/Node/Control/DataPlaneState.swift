@@ -324,13 +324,15 @@ package final class DataPlaneState: Sendable {
     func markTunnelsToClose() -> Bool {
         withState { state in
             let changes = state.tunnelClosing.takeChanges(at: .now())
-            replacedProcesses.withLock { [schedule = state.tunnelClosing] in $0.send(changes, of: schedule) }
+            replacedProcesses.withLock { $0.send(changes) }
             return state.markTunnels(changes)
         }
     }
 
-    func addReplacedProcess(_ link: ReplacedProcesses.Link) {
-        withState { state in replacedProcesses.withLock { [schedule = state.tunnelClosing] in $0.add(link, schedule) } }
+    func addReplacedProcess(_ channel: DescriptorChannel) {
+        withState { state in
+            replacedProcesses.withLock { [cutoffs = state.tunnelClosing.cutoffs] in $0.add(channel, cutoffs) }
+        }
     }
 }
 

@@ -134,7 +134,6 @@ extension NodeAdminServices {
                         },
                         members: MemberDirectory(of: view.current, node))
                     + node.withoutQuorumConflicts(with: configuration)
-                    + outdatedGuards(for: configuration, replacing: served)
                 warnings += unknownPreferredNodes(of: configuration)
                 warnings += ListenAddressSet(node: node, gateway: proposal.assembled.merged).warnings
                 if served?.withoutQuorum == .hold, configuration.withoutQuorum != .hold {
@@ -173,27 +172,6 @@ extension NodeAdminServices {
         let stored: [String: StoredCertificate] = view.current?.state.secrets.certificates ?? [:]
         return (listener.tls?.storedCertificates ?? []).flatMap { reference -> [String] in
             (try? Certificate.readAll(stored[reference.name]?.chain ?? []))?.first?.serverNames ?? []
-        }
-    }
-
-    /// A guard outlives an upgrade, so the feature level says nothing about it.
-    private func outdatedGuards(for configuration: GatewayConfiguration, replacing served: GatewayConfiguration?)
-        -> [String]
-    {
-        guard let view = view.current else { return [] }
-        let namesNewInterface = configuration.addressNetworks.contains { address, network in
-            network.interface != nil && network.interface != served?.addressNetworks[address]?.interface
-        }
-        return MemberDirectory(of: view, node).members.compactMap { member in
-            let identity =
-                member.id == node.node.id ? view.guardIdentity : view.lastReports[member.id]?.report.guardIdentity
-            guard let identity else { return nil }
-            let hasTooMany = configuration.virtualAddresses.count > identity.maxAddresses
-            guard hasTooMany || namesNewInterface && !identity.knowsNetworks else { return nil }
-            let lack = hasTooMany ? "holds at most \(identity.maxAddresses) addresses" : "does not know interface"
-            return
-                "virtualAddresses: the guard process of \(member.name) still has version \(identity.version) and \(lack); "
-                + "restart that node once"
         }
     }
 

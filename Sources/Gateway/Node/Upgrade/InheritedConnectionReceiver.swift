@@ -79,9 +79,7 @@ final class InheritedConnectionReceiver: Sendable {
         case (.tlsConnections?, let file?): adopt(DetachedSocket.decode(file: FileDescriptor(owning: file), rest))
         case (.tunnels?, let file?):
             workers.adoptTunnels(MigratedTunnel.decode(file: FileDescriptor(owning: file), rest))
-        case (.cutoffChannel?, let raw?) where rest.isEmpty: dataPlane.addReplacedProcess(.channel(.init(owning: raw)))
-        case (.processWithoutCutoffs?, let raw?) where rest.isEmpty:
-            dataPlane.addReplacedProcess(.process(.init(owning: raw)))
+        case (.cutoffChannel?, let raw?) where rest.isEmpty: dataPlane.addReplacedProcess(.init(owning: raw))
         default: for descriptor in descriptors { close(descriptor) }
         }
     }

@@ -17,16 +17,11 @@ struct TunnelCutoffReceiver {
     mutating func subscribe(at newProcess: UpgradeSuccessorProcess) {
         let ends = try? DescriptorChannel.pair()
         channel = ends?.near
-        var links = node.dataPlane.replacedProcesses.withLock { $0.running }
-        if let ends { links.append(.channel(ends.far)) }
-        withExtendedLifetime(links) {
-            // A link that is not passed on closes, which its process notices.
-            for link in links {
-                switch link {
-                case .channel(let channel): _ = newProcess.send(.cutoffChannel, [channel.raw])
-                case .process(let process): _ = newProcess.send(.processWithoutCutoffs, [process.raw])
-                }
-            }
+        var channels = node.dataPlane.replacedProcesses.withLock { $0.running }
+        if let ends { channels.append(ends.far) }
+        withExtendedLifetime(channels) {
+            // A channel that is not passed on closes, which its process notices.
+            for channel in channels { _ = newProcess.send(.cutoffChannel, [channel.raw]) }
         }
     }
 
@@ -54,7 +49,7 @@ struct TunnelCutoffReceiver {
         guard closeTunnels({ TunnelClosingSchedule.cutoffsWithoutUpdates($1) }) else { return }
         Log.warning(
             "upgrade: closing this old process's connections to failover upstreams, because the new process has "
-                + "stopped or is too old to report a change of primary")
+                + "stopped, and cannot report a change of primary")
     }
 
     /// Returns true if there may have been any.

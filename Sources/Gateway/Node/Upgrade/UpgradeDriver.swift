@@ -18,7 +18,6 @@ final class UpgradeDriver {
     private static let fastTransferInterval = Nanoseconds.milliseconds(2)
     private static let slowTransferInterval = Nanoseconds.milliseconds(20)
     private static let fastTransferPeriod = Nanoseconds.seconds(5)
-    private static let versionsWithoutAdmissions: Set<String> = ["0.1.0", "0.2.0", "0.3.0"]
 
     private let node: GatewayNode
     private let program: String
@@ -34,7 +33,6 @@ final class UpgradeDriver {
     private var pendingTunnels: [MigratedTunnel] = []
     private var candidate = UpgradeStateMachine.Candidate.new
     private var newProcessAdoptsTLS = false
-    private var newProcessReadsAdmissions: Bool = true
     private var cutoffs: TunnelCutoffReceiver
     /// The channels on which still older processes hand over connections. A rollback needs them again.
     private var olderChannels: [DescriptorChannel] = []
@@ -81,7 +79,7 @@ final class UpgradeDriver {
     /// have closed or moved.
     func transferRemainingConnections() {
         let startTime = Instant.now()
-        // No rollback needs these links any more, and older processes must notice when the new one drops them.
+        // No rollback needs these channels any more, and older processes must notice when the new one drops them.
         node.dataPlane.replacedProcesses.withLock { $0 = ReplacedProcesses() }
         if let newProcess { AdmissionPoller(admissions: node.workers.admissions, channel: newProcess.channel).start() }
         var isInformed = true
@@ -137,7 +135,6 @@ final class UpgradeDriver {
                 guardVersion: node.hasGuard ? MessageToVirtualIPGuard.version : 0)
             return newProcess.send(.offer(offer)) ? nil : .exited
         case .prepared(let version):
-            newProcessReadsAdmissions = !Self.versionsWithoutAdmissions.contains(version)
             let participant: UpgradeParticipant = .init(.newProcess, pid: newProcess.pid ?? 0, version: version)
             if let reason = UpgradeParticipant.refusal(among: [participant]) { return .refused(reason) }
             return .prepared(version: version)
@@ -154,7 +151,7 @@ final class UpgradeDriver {
             newProcessAdoptsTLS = true
             return nil
         case .offer, .listeners, .state, .connections, .tunnels, .tlsConnections, .cutoffChannel,
-            .processWithoutCutoffs, .connectionChannel, .remainingLoad, .admissions, .endedAdmissions, .cutoffs,
+            .connectionChannel, .remainingLoad, .admissions, .endedAdmissions, .cutoffs,
             .grants:
             return .refused("the new process sent an unexpected message")
         }
@@ -280,8 +277,7 @@ final class UpgradeDriver {
     private func transferTunnels(_ departing: DepartingConnections) {
         pendingTunnels += departing.takeTunnels()
         while !pendingTunnels.isEmpty {
-            var batch = pendingTunnels.prefix(MigratedTunnel.batchSize)
-            for index in batch.indices where !newProcessReadsAdmissions { batch[index].origin.admission = [] }
+            let batch = pendingTunnels.prefix(MigratedTunnel.batchSize)
             if handOver(.tunnels, MigratedTunnel.encodeToFile(batch), batch.flatMap(\.descriptors)) {
                 connectionsHandedOver += batch.count
             } else {

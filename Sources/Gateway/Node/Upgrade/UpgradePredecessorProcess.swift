@@ -17,12 +17,11 @@ package final class UpgradePredecessorProcess: Sendable {
     /// This is released after the last message, because the old process must notice when nobody reads its connections.
     private let openChannel: Lock<DescriptorChannel?>
     private let receivedOffer: Lock<UpgradeOffer?> = Lock(nil)
-    let preflight = UpgradePreflight()
     /// The old process is the parent only until this one detaches.
     private let pid: pid_t = getppid()
 
     /// Whether the old process raises the feature level by itself, so that taking over changes nothing about that.
-    package var raisesLevel: Bool { preflight.raisesLevel }
+    package var raisesLevel: Bool { UpgradePreflight.raisesLevel(oldProcess: pid) }
 
     var channel: DescriptorChannel? { openChannel.withLock { $0 } }
 
@@ -63,11 +62,11 @@ package final class UpgradePredecessorProcess: Sendable {
         let finder: UpgradeParticipantFinder = UpgradeParticipantFinder(
             oldProcess: pid, nodeFile: path, guardTarget: node.virtualAddress.guardTarget)
         try refuseOlder(finder.find())
-        if let reason = preflight.blocker(node) { throw StartupError(reason) }
+        if let reason = UpgradePreflight.blocker(node) { throw StartupError(reason) }
         if !offer.hasRemoteAdmin, let reason = node.newRemoteAdminProblem { throw StartupError(reason) }
         // This check comes last, because the Debian package restarts the service if the versions are incompatible.
         if let reason = offer.incompatibility(for: localOffer) { throw StartupError(reason) }
-        if preflight.areTLSConnectionsOffered, TLSRecordLayer.forThisMachine == .gwnode { send(.adoptsTLS) }
+        if TLSRecordLayer.forThisMachine == .gwnode { send(.adoptsTLS) }
         send(.prepared(version: version))
         var listeners: [SocketAddress: [Int32]] = [:]
         while true {

@@ -23,8 +23,7 @@ package final class DescriptorStoreTable: @unchecked Sendable {
     private static let maxCapacity = DescriptorStore.descriptionSlot(for: DescriptorStore.capacity)
     /// The number of otherwise unused slots that hold one `GuardedTunnel`.
     package static let slotsPerTunnel = 4
-    /// In `consumed`, this bit marks a tunnel's client, and the other bits give the slot of its `GuardedTunnel`. A guard
-    /// that knows no tunnels finds that the count differs from the kernel's, and resets the connection.
+    /// In `consumed`, this bit marks a tunnel's client, and the other bits give the slot of its `GuardedTunnel`.
     private static let tunnelMark: UInt64 = 1 << 63
     /// A value of `consumed` that no socket has, for the backend's side of a tunnel.
     package static let neverIdle = tunnelMark - 1
@@ -70,7 +69,7 @@ package final class DescriptorStoreTable: @unchecked Sendable {
     /// entry of its client.
     package func describe(_ tunnel: GuardedTunnel, at slot: Int) -> UInt64 {
         var writer = BinaryWriter()
-        // Guards before 0.4.0 read only this part.
+        // The slots have no room for the admission.
         var withoutAdmission: GuardedTunnel = tunnel
         withoutAdmission.origin.admission = []
         writer.write(withoutAdmission)

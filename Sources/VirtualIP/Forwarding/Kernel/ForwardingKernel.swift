@@ -224,7 +224,8 @@ struct ForwardingKernel {
         for address in wasRouted.subtracting(owned) { try? LocalRoutes.accept(packetsTo: address, on: nil) }
     }
 
-    /// The new process of an upgrade continues with the tables and routes, but may be an older version.
+    /// The new process of an upgrade continues with the tables and routes. The tc filters never expire, and
+    /// would stay for good if its node file turned forwarding off.
     func stop(isUpgrade: Bool) {
         for table in tables.values { TrafficControlResetFilter.remove(from: table.link) }
         if isUpgrade { return }

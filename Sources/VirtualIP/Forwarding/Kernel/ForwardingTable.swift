@@ -23,7 +23,7 @@ struct ForwardingTable {
     /// A transaction of this size takes about a millisecond, for which the guard's lease renewals wait.
     private static let elementsPerTransaction = 256
     /// Resets are suppressed and packets forwarded for this long after the last check, so that a killed process leaves
-    /// nothing in force, nor one that an older version has replaced.
+    /// nothing in force.
     static let lifetimeMilliseconds: UInt64 = 5000
     private static let renewedSets: [NftablesBatch.AddressSet] = [.forwarded4, .forwarded6]
 

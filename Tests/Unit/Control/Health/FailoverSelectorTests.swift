@@ -366,9 +366,6 @@ private struct Node {
         var node = try Node(settings)
         node.report(up, on: 1, 2, 3)
         #expect(TunnelClosingSchedule.cutoffsWithoutUpdates(node.configuration).isEmpty != closes)
-        #expect(!node.closing.hasClosedFormerPrimary)
-        node.report(down, on: 1)
-        #expect(node.closing.hasClosedFormerPrimary == closes)
     }
 
     @Test func neverKeepsAllTunnels() throws {

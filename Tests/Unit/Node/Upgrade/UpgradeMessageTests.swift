@@ -25,7 +25,7 @@ import VirtualIP
         identity: GuardPIDAndVersion(pid: 4712, version: "1.1"))
 
     private static let messages: [UpgradeMessage] = [
-        .cutoffChannel, .processWithoutCutoffs, .grants([IPAddress("2001:db8::1")!: .zero + .seconds(7)]),
+        .cutoffChannel, .grants([IPAddress("2001:db8::1")!: .zero + .seconds(7)]),
         .connectionChannel,
         .admissions([[1, 2], [3]]), .endedAdmissions([[3]], rulesVersion: 7),
         .cutoffs([

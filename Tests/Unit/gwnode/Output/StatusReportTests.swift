@@ -67,18 +67,6 @@ import gwnode
         #expect(!ClusterStatusFormatter.text(status, coloured: false).contains("upgrade"))
     }
 
-    @Test func warnsOfAGuardThatCannotKeepTunnels() throws {
-        func severities(_ version: String, _ sourceAddress: String?) throws -> [String]? {
-            var status = try SampleStatus.healthy()
-            status.nodes[0].guard = GuardPIDAndVersion(pid: 4711, version: version)
-            status.upstreams[0].sourceAddress = sourceAddress
-            return withProblems(status).problems.filter { $0.what.contains("tunnels") }.map(\.severity)
-        }
-        #expect(try severities("0.1.0", "virtual") == ["warning"])
-        #expect(try severities("0.1.0", nil) == [])
-        #expect(try severities("0.10.0", "virtual") == [])
-    }
-
     @Test func reportsGuardWithDifferentVersion() throws {
         var status = try SampleStatus.healthy()
         status.nodes[0].guard = GuardPIDAndVersion(pid: 4711, version: "0.0.9")
@@ -86,14 +74,6 @@ import gwnode
         let text = ClusterStatusFormatter.text(status, coloured: false, wide: true)
         #expect(text.contains("\ngw1 still has the guard process of version 0.0.9, pid 4711\n"))
         #expect(!text.contains("4712"))
-    }
-
-    @Test(arguments: [("0.2.0", true), ("0.3.0", false)])
-    func warnsAboutAGuardThatDoesNotCheckItsFence(version: String, warns: Bool) throws {
-        var status = try SampleStatus.healthy()
-        (status.nodes[0].version, status.nodes[0].guard) = ("0.4.0", GuardPIDAndVersion(pid: 4711, version: version))
-        let problems = ClusterProblemEvaluator.problems(of: status, at: .now())
-        #expect(problems.contains { $0.summary.contains("cannot check its fence") } == warns)
     }
 
     @Test func reportsQueuedRequests() throws {

@@ -14,8 +14,7 @@ package enum UpgradeMessage: Equatable, Sendable {
     case consensusStarted
     case serving
     case stable
-    /// Says that the new process can continue TLS connections. It is sent only if the old process asks for it in the
-    /// environment, because older versions abort on a message that they do not know.
+    /// Says that the new process can continue TLS connections. It cannot if it leaves their records to libssl.
     case adoptsTLS
 
     // During an in-place upgrade, the old process sends the following messages to the new one.
@@ -30,22 +29,17 @@ package enum UpgradeMessage: Equatable, Sendable {
     /// Passes client connections as attached descriptors, with the bytes that were received on each but not processed
     /// yet.
     case connections(unread: [[UInt8]])
-    /// Passes tunnels as attached descriptors: the result of `MigratedTunnel.encodeToFile`, and then their sockets. Only
-    /// configurations of feature level 3 have such tunnels, so a process that does not know this message never gets it.
+    /// Passes tunnels as attached descriptors: the result of `MigratedTunnel.encodeToFile`, and then their sockets.
     case tunnels
     /// Passes TLS connections as attached descriptors: the result of `DetachedSocket.encodeToFile`, and then their sockets.
     case tlsConnections
-    /// Passes a channel on which the old process, or a still older one, awaits `cutoffs`. Versions that do not know this
-    /// message close the channel.
+    /// Passes a channel on which the old process, or a still older one, awaits `cutoffs`.
     case cutoffChannel
-    /// Passes the pidfd of a still older process, whose version cannot receive `cutoffs`.
-    case processWithoutCutoffs
-    /// Passes the channel on which a still older process hands over its connections. Versions that do not know this
-    /// message close the channel, and that process then closes its connections between two requests.
+    /// Passes the channel on which a still older process hands over its connections.
     case connectionChannel
-    /// Reports what a replaced process still holds. Versions that do not know this message ignore it.
+    /// Reports what a replaced process still holds.
     case remainingLoad(RemainingLoad)
-    /// Asks which of a replaced process's encoded admissions have ended. Versions that do not know this message ignore it.
+    /// Asks which of a replaced process's encoded admissions have ended.
     case admissions([[UInt8]])
 
     /// Answers `admissions`. The version changes with the access rules.
@@ -53,8 +47,7 @@ package enum UpgradeMessage: Equatable, Sendable {
 
     /// Tells a replaced process, on its `cutoffChannel`, which tunnels to close.
     case cutoffs([BackendKey: TunnelClosingSchedule.Cutoff])
-    /// Tells it there until when it may relay for the virtual addresses that have left. Only a node that forwards
-    /// sends this, and its guard shows that it has restarted since any version that would not understand.
+    /// Tells it there until when it may relay for the virtual addresses that have left.
     case grants([IPAddress: Instant])
 
     /// The protocol version, which must be incremented whenever a message changes. If the two processes' versions
@@ -103,7 +96,6 @@ package enum UpgradeMessage: Equatable, Sendable {
         case .adoptsTLS: writer.write(UInt8(140))
         case .tlsConnections: writer.write(UInt8(141))
         case .cutoffChannel: writer.write(UInt8(160))
-        case .processWithoutCutoffs: writer.write(UInt8(161))
         case .connectionChannel: writer.write(UInt8(164))
         case .remainingLoad(let load):
             writer.write(UInt8(165))
@@ -158,7 +150,6 @@ package enum UpgradeMessage: Equatable, Sendable {
         case 140: self = .adoptsTLS
         case 141: self = .tlsConnections
         case 160: self = .cutoffChannel
-        case 161: self = .processWithoutCutoffs
         case 164: self = .connectionChannel
         case 165: self = .remainingLoad(try RemainingLoad(from: &reader))
         case 168: self = .admissions(try Self.readAdmissions(&reader))

@@ -52,7 +52,7 @@ package final class ConnectionForwarder: Sendable {
     package static func obstacle(on interface: String, _ filter: OutgoingTCPResetFilter) -> String? {
         let table = NftablesLeaseGate.tableName(for: interface)
         let found = try? filter.withSocket { $0.count(.chain(NftablesBatch.egressChain), in: table, .netdev) }
-        guard found == 1 else { return "its kernel is older than Linux 5.16, or its guard needs a restart of the node" }
+        guard found == 1 else { return "its kernel is older than Linux 5.16, or its guard cannot use nftables" }
         // The transaction leaves nothing behind, but makes the kernel load its modules now rather than during a move.
         do throws(SystemError) {
             try filter.withSocket { socket throws(SystemError) in

@@ -121,12 +121,12 @@ class Cluster:
     def write(self, name: str, document: Mapping[str, object]) -> None:
         (self.folder / name).write_text(json.dumps(document))
 
-    def install(self, node: int, script: str | None = None) -> None:
-        """Gives the node its own copy of the binary, or a script. Like a package manager, this replaces the file."""
+    def install(self, node: int, script: str | None = None, *, program: str | None = None) -> None:
+        """Gives the node its own copy of a binary, or a script. Like a package manager, this replaces the file."""
         new = self.folder / f"gw{node}/gwnode.new"
         new.parent.mkdir(exist_ok=True)
         if script is None:
-            shutil.copy(self.binary, new)
+            shutil.copy(program or self.binary, new)
         else:
             new.write_text(script)
         new.chmod(0o755)

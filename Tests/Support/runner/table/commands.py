@@ -2,10 +2,11 @@
 
 import math
 import shlex
+from collections.abc import Sequence
 from functools import partial
 
 from runner.suite import Suite
-from runner.table.requirements import GWNODE, MIX, NAMESPACE_TOOLS, OPTIMISED_TESTS
+from runner.table.requirements import AVAILABLE_RELEASE, GWNODE, MIX, NAMESPACE_TOOLS, OPTIMISED_TESTS
 
 SWIFT = '"$PROGRAM" --testing-library swift-testing "$@"'
 # A process runs one test for each core, and many tests block, so a single process would leave the cores half idle.
@@ -49,3 +50,18 @@ lifecycle = partial(mixed, command=python("System/Failover/Lifecycle/main.py"))
 mutants_apply = partial(
     Suite, command="""copy=$(mktemp -d); trap 'rm -rf "$copy"' EXIT; "$PROGRAM" "$PWD" "$copy" """, uses_ports=False
 )
+
+
+def with_release(name: str, script: str, *, purpose: str, covers: Sequence[str], cases: Sequence[str] = ("",)) -> Suite:
+    """The script gets the previous release and one case. A plain clone has no such program, and skips the suite."""
+    missing = "GWNODE_RELEASED is not set"
+    return namespaced(
+        name,
+        f"""[ $# != 0 ] || exec echo 'SKIPPED {name}: {missing}'
+        {python(script)}""",
+        purpose=purpose,
+        covers=covers,
+        arguments=[f"{AVAILABLE_RELEASE} {case}".strip() for case in cases] if AVAILABLE_RELEASE else [""],
+        allowed_skips=[missing],
+        cores=0.2,
+    )

@@ -2,6 +2,9 @@
 
 import os
 import shlex
+from pathlib import Path
+
+from lab import ROOT
 
 from runner.suite import Requirement
 
@@ -32,6 +35,15 @@ SYSTEMD_12 = [*NSPAWN, Requirement(".build/systemd-12", "tool-systemd-12")]
 SYSTEMD_13 = [*NSPAWN, Requirement(".build/systemd-13", "tool-systemd-13")]
 EMULATOR = [*NSPAWN, Requirement("qemu-system-x86_64", "setup-vm"), Requirement(".build/vm-12", "tool-vm-12")]
 
-RELEASED_PROGRAMS = [shlex.quote(path) for path in os.environ.get("GWNODE_RELEASED", "").split(":") if path]
-LAST_RELEASES = RELEASED_PROGRAMS or ['"$PWD/.build-released/gwnode"']
-LAST_RELEASE_BUILD = [] if RELEASED_PROGRAMS else [Requirement(".build-released/gwnode", "build-released")]
+
+def previous_release() -> str | None:
+    """Returns the program in GWNODE_RELEASED, or else the newest in ../shared/released, as a word for the shell."""
+    dates = sorted(ROOT.parent.glob("shared/released/*/date"), key=Path.read_text)
+    program = os.environ.get("GWNODE_RELEASED") or (dates[-1].with_name("gwnode.xz") if dates else None)
+    return shlex.quote(str(program)) if program else None
+
+
+AVAILABLE_RELEASE = previous_release()
+LAST_RELEASE = AVAILABLE_RELEASE or '"$PWD/.build-released/gwnode"'
+LAST_RELEASE_BUILD = [] if AVAILABLE_RELEASE else [Requirement(".build-released/gwnode", "build-released")]
+RELEASE_CASES = ["restarts", "in-place", "one-down", "refusals"]

@@ -14,6 +14,7 @@ from runner.table.commands import (
     scripts_in,
     system,
     unshared,
+    with_release,
 )
 from runner.table.folders import ACME, DNS, FAILOVER, FASTCGI, NOTIFICATIONS, READINESS, TLS, UPGRADES, WHOLE_CLUSTER
 from runner.table.requirements import (
@@ -27,7 +28,7 @@ from runner.table.requirements import (
     ORIGINALS,
     PEBBLE,
     PYTHON_CLIENTS,
-    RELEASED_PROGRAMS,
+    RELEASE_CASES,
     SYSTEMD_12,
 )
 
@@ -463,16 +464,18 @@ SYSTEM = [
         covers=TLS,
         requires=[CHECKERS],
     ),
-    system(
+    with_release(
         "released",
-        f"""[ $# != 0 ] || exec echo 'SKIPPED released: GWNODE_RELEASED is not set'
-        {python("System/Node/Released/main.py")}""",
-        purpose="Three nodes lose nothing in an upgrade from a released program, a downgrade and a second upgrade.",
+        "System/Node/Released/main.py",
+        purpose="No request fails in upgrades from the previous release and back, and older processes are refused.",
         covers=[*UPGRADES, "Sources/Gateway/State"],
-        arguments=RELEASED_PROGRAMS or [""],
-        # A clone has no released program. The nightly suite last-release builds one.
-        allowed_skips=["GWNODE_RELEASED is not set"],
-        cores=0.2,
+        cases=RELEASE_CASES,
+    ),
+    with_release(
+        "released-data",
+        "System/Consensus/StoredData/upgrade_in_place.py",
+        purpose="An upgrade in place is refused while a higher feature level would change what a stored file does.",
+        covers=[*UPGRADES, "Sources/Gateway/State"],
     ),
     Suite(
         "cloud-hooks",

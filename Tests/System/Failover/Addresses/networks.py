@@ -12,7 +12,6 @@ from pathlib import Path
 
 from lab import second_network
 from lab.checks import check, skip
-from lab.cluster import unpacked
 from lab.machines import Machine
 from lab.network import CLIENT, VIP, Network, addresses_of, enter_namespaces, inside, on
 from lab.process import ending_descendants, final_checks
@@ -236,24 +235,6 @@ def check_listeners(machine, _):
     print("ok: a listener on nobody's address is reported")
 
 
-def check_released_guard(machine, program, released):
-    second_network.plug_in(machine.name, "eth1")
-    machine.install(released)
-    found(machine)
-    machine.install(program)
-    machine.require("upgrade")
-    apply(machine, [f"{PUBLIC}/24"])
-    wait_for_problem(machine, "ignores the prefix length")
-    wait_for("the address under the old guard", lambda: PUBLIC in addresses_of(machine.name))
-    result = machine.execute("config", "apply", gateway_file(machine, on_eth1(f"{PUBLIC}/24")))
-    check("an interface waits for a new guard", holds=result.returncode != 0 and "restart that node" in result.stderr)
-    machine.stop()
-    machine.start()
-    wait_for("a healthy node", lambda: machine.status()["isHealthy"])
-    apply(machine, on_eth1(f"{PUBLIC}/24"))
-    wait_until_served(machine, PUBLIC)
-
-
 @contextlib.contextmanager
 def new_machines(numbers, network, program):
     machines = [Machine(number, network, program.parent, program) for number in numbers]
@@ -278,7 +259,6 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=Path)
     parser.add_argument("--only", choices=checks, action="append")
-    parser.add_argument("--released", metavar="BINARY", help="check only an upgrade in place from 0.3.0")
     options = parser.parse_args()
     if os.geteuid() != 0:
         skip("networks", "needs root")
@@ -288,11 +268,6 @@ def main():
     second_network.add_switch()
     with tempfile.TemporaryDirectory() as folder:
         program = Path(shutil.copy(options.binary, f"{folder}/gwnode"))
-        if options.released:
-            released = Path(shutil.copy(unpacked(options.released, folder), f"{folder}/gwnode-old"))
-            with new_machines([1], network, program) as (machine,):
-                check_released_guard(machine, program, released)
-            return
         for index, name in enumerate(options.only or checks):
             with new_machines([2 * index + 1, 2 * index + 2], network, program) as machines:
                 checks[name](*machines)

@@ -69,11 +69,16 @@ def run(options, folder):
     site = Site(options.variant)
     watch, mix = Watch(site), Mix(folder, site.addresses, CLIENTS)
     gateway = mix.gateway_file() | site.gateway_settings()
-    programs = {2: unpacked(str(options.released.resolve()), folder)} if options.released else {}
+    released = unpacked(str(options.released.resolve()), folder) if options.released else None
     binary = str(options.binary.resolve())
     settings = site.node_settings() | ({"timing": options.timing} if options.timing else {})
-    cluster = testbed.Nodes(site, folder, binary, gateway, mix.check, programs, tls=True, **settings)
-    forwards = not programs and not {Variant.DROPPING_SWITCH, Variant.NO_FORWARDING} & set(options.variant)
+    cluster = testbed.Nodes(site, folder, binary, gateway, mix.check, released, tls=True, **settings)
+    if released:
+        for n in 1, 3:
+            cluster.wait_until_well()
+            cluster.install(n)
+            cluster.restart(n)
+    forwards = not {Variant.DROPPING_SWITCH, Variant.NO_FORWARDING} & set(options.variant)
     scenarios = Scenarios(cluster, mix, watch, random.Random(options.seed), forwards=forwards)
     has_passed = True
     for name in SCENARIOS:
@@ -93,7 +98,7 @@ def main():
     for name, (_, text) in SCENARIOS.items():
         parser.add_argument(f"--{name}", dest=name, type=int, default=0, metavar="N", help=f"N {text}")
     parser.add_argument("--variant", type=Variant, choices=list(Variant), action="append", default=[])
-    parser.add_argument("--released", type=Path, metavar="BINARY", help="gw2 runs this, which does not forward")
+    parser.add_argument("--released", type=Path, metavar="BINARY", help="this founds the cluster, and gw2 keeps it")
     parser.add_argument("--timing", help="for a busy machine, on which the default one loses leases")
     parser.add_argument("--seed", type=int, default=random.randrange(1_000_000))
     options = parser.parse_args()

@@ -71,8 +71,8 @@ def gateway_file(*additions, spreads=False):
 class Nodes(Cluster):
     """A node on each machine, each with its own copy of the program, as an upgrade replaces it."""
 
-    def __init__(self, lab, directory, binary, gateway, check=lambda: None, programs=None, **settings):
-        """`check` raises when there is nothing more to wait for. `programs` has the nodes that run another binary.
+    def __init__(self, lab, directory, binary, gateway, check=lambda: None, founder=None, **settings):
+        """`check` raises when there is nothing more to wait for. `founder` is another binary to start with.
         `settings` are those of `configure`."""
         super().__init__(binary, Path(directory), network=lab)
         self.spreads, self.check = gateway.get("spreadVirtualAddresses"), check
@@ -82,8 +82,7 @@ class Nodes(Cluster):
         self.write("gateway.json5", gateway)
         self.configure([None] * len(lab.numbers), **{"timing": "cautious", "logLevel": "debug", "workers": 2} | settings)
         for n in self.nodes:
-            self.install(n)
-        self.installed |= programs or {}
+            self.install(n, program=founder)
         self.start(*self.nodes)
 
     def wait_until(self, what, condition, pause=0.1, seconds=LIMIT_SECONDS):

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from lab.checks import check
 from lab.mix.driver import Mix
-from lab.mix.results import MIGRATING, QUICK, STREAMS, Kind, Outcome, time_of_day
+from lab.mix.results import STREAMS, Kind, Outcome, time_of_day
 from lab.network import CLIENT, VIP, Network, add_machine, add_switch, addresses_of, enter_namespaces, plug_in
 from lab.systemd import Container, skip_unless_root
 from lab.waiting import wait_for
@@ -91,16 +91,12 @@ def maintain(site, options):
     site.set_up(options.released, options.timing)
     data = site.data()
     site.on_each("upgrade", lambda node: upgrade(node, options.package))
-    # Until its restart, a node keeps the released guard, with which a move cuts what cannot migrate or end quickly.
-    site.on_each("first reboot", lambda node: node.machine.reboot(), lambda entry: entry.kind not in QUICK | MIGRATING)
     # Only streams outlast moveTimeout, after which a stopping node cuts them.
     site.on_each("reboot", lambda node: node.machine.reboot(), lambda entry: entry.kind in STREAMS)
     site.on_each("reload nftables", lambda node: node.run("systemctl reload nftables"))
     site.on_each("restart networkd", lambda node: node.run("systemctl restart systemd-networkd"))
     site.on_each("rotate the logs", Node.rotate_logs)
     check("all data is there", holds=site.data() == data)
-    for node in site.nodes:
-        node.run(f"test ! -e /var/lib/private/gwnode; test $(stat -c %U {ACCESS_LOG}) = gwnode")
     site.holder().run(f"test $(stat -c %U {ACCESS_LOG}.1) = gwnode")
     print(site.holder().run("gwnode drill --kind kill --count 3 --yes"))
     site.wait_until_healthy()

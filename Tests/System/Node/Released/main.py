@@ -1,185 +1,167 @@
-"""Three nodes change from the released program to this one, back, and up again. Nothing may be lost on the way."""
+"""Under load, three nodes change from the previous release to this program and back. Nothing may be lost on the way."""
 
+import argparse
+import itertools
 import re
 import sys
 import tempfile
-from contextlib import closing
-from http.client import HTTPConnection
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
+import refusals
 from lab.checks import CheckError, check
-from lab.cluster import Cluster, unpacked
-from lab.ports import free_ports
+from lab.cluster import unpacked
+from lab.network import enter_namespaces
+from lab.process import ending_descendants
 from lab.waiting import wait_for
+from testbed import Nodes, gateway_file, load, start_backend
 
-APPLY_WITH_MESSAGE = ("config", "apply", "next.json5", "--message", "why")
-# Released versions write "can not", and later ones "cannot".
-UNREADABLE = r"can ?not be read|cannot read"
-PORT, *NODE_PORTS = free_ports(4)
-
-
-def write_gateway_file(cluster: Cluster, name: str, routes: int) -> None:
-    paths = [f"/{number}" for number in range(routes)] + ["/"]
-    upstream = {"name": "app", "backends": [{"address": f"127.0.0.1:{PORT}"}], "health": {"type": "none"}}
-    document = {
-        "listeners": [{"name": "web", "port": PORT}],
-        "routes": [{"path": path, "upstream": "app"} for path in paths],
-        "upstreams": [upstream],
-    }
-    cluster.write(name, document)
+RELEASED_LEVEL, NEWEST_LEVEL = 5, 6
+UNREADABLE = r"cannot be read|cannot read"
+Replace = Callable[[int, str], None]
 
 
-def checksum(cluster: Cluster, node: int) -> bytes | None:
-    path = cluster.folder / f"state{node}.snapshot"
-    path.unlink(missing_ok=True)
-    cluster.run("snapshot", "save", str(path), via=[node], binary=cluster.binaries[node])
-    lines = path.read_bytes()[:4096].split(b"\n") if path.exists() else []
-    return next((line for line in lines if line.startswith(b"state-checksum")), None)
-
-
-def wait_until_equal(cluster: Cluster) -> None:
-    """Waits until the states of all nodes have the same checksum, whichever version wrote them."""
-
-    def are_equal() -> bool:
-        checksums = {checksum(cluster, node) for node in cluster.nodes}
-        return len(checksums) == 1 and None not in checksums
-
-    wait_for("equal states on all nodes", are_equal)
-
-
-def level(cluster: Cluster) -> object:
-    return cluster.status(2).get("featureLevel")
-
-
-def supported_level(cluster: Cluster, node: int) -> object:
-    return next(member for member in cluster.status(node)["nodes"] if member["id"] == node).get("featureLevel")
-
-
-def logged(cluster: Cluster, pattern: str) -> list[str]:
-    return [f"{name}: {line}" for name, lines in cluster.logs().items() for line in lines if re.search(pattern, line)]
-
-
-def change(cluster: Cluster, program: str, number: int) -> None:
-    """Adds a route and a key with the command line of `program`."""
-    write_gateway_file(cluster, "next.json5", routes=number)
-    cluster.check_output("config", "apply", "next.json5", binary=program)
-    cluster.check_output("keys", "put", f"turn/{number}", str(number), binary=program)
-    wait_until_equal(cluster)
-
-
-def roll(cluster: Cluster, to: str, numbers: range) -> None:
-    """Replaces the program of one node after the other, with a change by each program in between."""
-    former = cluster.binaries[1]
-    for node, number in zip((3, 2, 1), numbers, strict=True):
-        cluster.restart(node, to)
+class History:
+    def __init__(self, cluster: Nodes, new: str, old: str) -> None:
+        self.cluster, self.new, self.old = cluster, new, old
+        self.keys: list[str] = []
+        self.command_lines = itertools.cycle((old, new))
+        site = {"path": "/site", "files": {"root": str(cluster.folder / "site"), "sendPHPSources": True}}
+        cluster.write("newest.json5", gateway_file(site))
         cluster.wait_until_connected()
-        change(cluster, to if number % 2 else former, number)
+
+    def checksum(self, node: int) -> bytes | None:
+        path = self.cluster.folder / f"state{node}.snapshot"
+        path.unlink(missing_ok=True)
+        self.cluster.run("snapshot", "save", str(path), via=[node], binary=self.cluster.binaries[node])
+        lines = path.read_bytes()[:4096].split(b"\n") if path.exists() else []
+        return next((line for line in lines if line.startswith(b"state-checksum")), None)
+
+    def wait_until_equal(self) -> None:
+        """Waits until the states of the running nodes have the same checksum, whichever version wrote them."""
+
+        def are_equal() -> bool:
+            checksums = set(map(self.checksum, self.cluster.processes))
+            return len(checksums) == 1 and None not in checksums
+
+        wait_for("equal states on all nodes", are_equal)
+
+    def change(self) -> None:
+        """Adds a route and a key, with the command line of each program in turn."""
+        name, program = f"turn/{len(self.keys)}", next(self.command_lines)
+        self.cluster.write("next.json5", gateway_file({"path": f"/{name}", "upstream": "app"}))
+        self.cluster.check_output("config", "apply", "next.json5", via=[1], binary=program)
+        self.cluster.check_output("keys", "put", name, name, via=[1], binary=program)
+        self.keys.append(name)
+        self.wait_until_equal()
+
+    def roll(self, replace: Replace, program: str, nodes: Iterable[int] = (3, 2, 1)) -> None:
+        for node in nodes:
+            replace(node, program)
+            self.change()
+
+    def upgrade_first(self, replace: Replace, node: int) -> None:
+        replace(node, self.new)
+        wait_for(f"level {RELEASED_LEVEL}", lambda: self.cluster.level() == RELEASED_LEVEL, ignoring=(OSError,))
+        check(f"the level is {RELEASED_LEVEL} while the others run the previous release", holds=True)
+
+    def expect_closed_gate(self, *members: str) -> None:
+        """gw2 runs this program."""
+
+        def names_members() -> bool:
+            result = self.cluster.execute("config", "apply", "newest.json5", via=[2], binary=self.new)
+            if result.returncode == 0:
+                raise CheckError(f"a key of the newest level is accepted beside {members}")
+            return "sendPHPSources" in result.stderr and tuple(re.findall(r"(gw\d) \(", result.stderr)) == members
+
+        # The report of a node that has just been upgraded may still be on its way.
+        wait_for(f"a refusal that names {members}", names_members)
+        check(f"a key of the newest level waits for {members}", holds=self.cluster.level() == RELEASED_LEVEL)
+
+    def end_way_back(self) -> None:
+        """All nodes run this program."""
+        cluster = self.cluster
+        version = cluster.document(1, "/v1/node")["version"]
+        wait_for("the stored version of gw3", lambda: version in cluster.last_announcement(3))
+        cluster.shut_down(3)
+        cluster.wait_for_leader()
+        self.change()
+        check("the upgrade alone keeps the way back", holds=cluster.level() == RELEASED_LEVEL)
+        result = cluster.execute("config", "apply", "newest.json5", via=[1], binary=self.new)
+        output = result.stdout + result.stderr
+        check(
+            f"with gw3 down, the key is applied and ends the way back: {output}",
+            holds=result.returncode == 0 and "ends the way back" in output and cluster.level() == NEWEST_LEVEL,
+        )
+        cluster.start_with(3, self.new)
+        self.wait_until_equal()
+        check("all keys are there", holds=all(cluster.check_output("keys", "get", key) == key for key in self.keys))
+        unread = [line for lines in cluster.logs().values() for line in lines if re.search(UNREADABLE, line)]
+        check(f"every message and entry was readable {unread[:1]}", holds=not unread)
+
+    def go_there_and_back(self, replace: Replace) -> None:
+        self.upgrade_first(replace, 2)
+        self.expect_closed_gate("gw1", "gw3")
+        self.roll(replace, self.new, (3, 1))
+        check("the level stays when all nodes are upgraded", holds=self.cluster.level() == RELEASED_LEVEL)
+        # In place, the previous release then gets a guard of this program on gw3, and its own on the others.
+        self.cluster.restart_with(3, self.new)
+        self.roll(replace, self.old)
+        check("the nodes go back to the previous release", holds=self.cluster.level() == RELEASED_LEVEL)
+        self.roll(replace, self.new, (1, 2))
+        self.expect_closed_gate("gw3")
+        self.roll(replace, self.new, (3,))
+        self.end_way_back()
 
 
-def problems(cluster: Cluster, node: int) -> str:
-    return str(cluster.status(node).get("problems"))
+def by_restarts(cluster: Nodes, new: str, old: str) -> None:
+    history = History(cluster, new, old)
+    check("the cluster starts at level 1", holds=cluster.level() == 1)
+    with load():
+        history.go_there_and_back(cluster.restart_with)
 
 
-def raise_level_beside_older_node(cluster: Cluster) -> None:
-    """gw1 runs a release that supports level 2, and perhaps all levels of this build."""
-    has_lower_level = supported_level(cluster, 1) != supported_level(cluster, 2)
-
-    def knows_all_levels() -> bool:
-        older = cluster.status(2).get("olderMembers")
-        return ", level " in str(older) if has_lower_level else older is None
-
-    wait_for("the level of gw1 in the status of gw2", knows_all_levels)
-    wait_for("a change that needs level 2", lambda: cluster.run(*APPLY_WITH_MESSAGE)[0] == 0)
-    wait_until_equal(cluster)
-    wait_for("a status without problems", lambda: problems(cluster, 2) == "[]")
-    check("a node that supports the cluster's level is no problem", holds=level(cluster) == 2)
+def in_place(cluster: Nodes, new: str, old: str) -> None:
+    history = History(cluster, new, old)
+    cluster.write("next.json5", gateway_file(timeouts={"keepAlive": "0s"}))
+    # The level rises only once the reports of all nodes have arrived.
+    wait_for("a key of the released level", lambda: cluster.run("config", "apply", "next.json5")[0] == 0)
+    check(f"the cluster starts at level {RELEASED_LEVEL}", holds=cluster.level() == RELEASED_LEVEL)
+    with load():
+        history.go_there_and_back(cluster.hand_over_to)
 
 
-def raise_level_after_last_upgrade(cluster: Cluster, new: str) -> None:
-    """gw1 runs a release that supports only level 1."""
-    status, output = cluster.run(*APPLY_WITH_MESSAGE)
-    check(
-        "a change that the released program cannot store is refused, and its node is named",
-        holds=status == 1 and "gw1" in output,
-    )
-    check("the feature level stays", holds=level(cluster) == 1)
-
-    cluster.restart(1, new)
-    cluster.wait_until_connected()
-    wait_for("no older node in the status of gw1", lambda: "olderMembers" not in cluster.status(1))
-    cluster.check_output(*APPLY_WITH_MESSAGE)
-    wait_until_equal(cluster)
-    check("with the last node the change is taken, and the feature level has risen", holds=level(cluster) == 2)
+def with_one_down(cluster: Nodes, new: str, old: str) -> None:
+    """Only an upgrade in place keeps the quorum of the other two."""
+    history = History(cluster, new, old)
+    check("the cluster starts at level 1", holds=cluster.level() == 1)
+    with load():
+        cluster.shut_down(3)
+        cluster.wait_for_leader()
+        history.change()
+        history.upgrade_first(cluster.hand_over_to, 2)
+        history.roll(cluster.hand_over_to, new, (1,))
+        history.expect_closed_gate("gw3")
+        cluster.start_with(3, new)
+        history.end_way_back()
 
 
-def go_back_too_late(cluster: Cluster, old: str) -> None:
-    cluster.restart(1, old)
-    wait_for("both others report gw1", lambda: all("gw1 is too old" in problems(cluster, node) for node in (2, 3)))
-    wait_for("another leader than gw1", lambda: cluster.status(2).get("leader") in (2, 3))
-    check("a node below the cluster's level is a problem", holds=cluster.run("status", via=[2])[0] == 1)
-    status, output = cluster.run("leader", "transfer", "--to", "gw1", via=[2])
-    check("leadership does not move to it", holds=status != 0 and "feature level" in output)
-
-    # gw3 misses a change, so only gw1 can win the next election.
-    cluster.stop(3)
-    wait_for("a change without gw3", lambda: cluster.run("keys", "put", "late", "1", via=[2])[0] == 0)
-    cluster.stop(2)
-    cluster.start(3)
-    wait_for("gw3 leads", lambda: cluster.status(3).get("leader") == 3)
-    check("a newer node takes over from it", holds=bool(logged(cluster, "asking to take over")))
-    cluster.start(2)
-    cluster.wait_until_connected()
-
-
-def upgrade_too_late(cluster: Cluster, new: str) -> None:
-    """gw1 runs the old program until it has written a snapshot without the entries that it skipped."""
-
-    def has_snapshot() -> bool:
-        with closing(HTTPConnection("127.0.0.1", cluster.admin_ports[2], timeout=30)) as connection:
-            for _ in range(200):
-                connection.request("PUT", "/v1/keys/filler", bytes(16000), {"Content-Type": "application/octet-stream"})
-                connection.getresponse().read()
-        return any((cluster.folder / "data1/snapshots").glob("*.snapshot"))
-
-    wait_for("a snapshot of gw1", has_snapshot, timeout=300)
-    cluster.restart(1, new)
-    wait_for("gw2 reports gw1", lambda: "gw1: its data lacks changes" in problems(cluster, 2))
-    check("a node whose snapshot lacks skipped changes is a problem after its upgrade, too", holds=True)
-
-
-def main(new: str, released: str) -> None:
-    with tempfile.TemporaryDirectory(prefix="gwnode-released-") as directory, Cluster(new, Path(directory)) as cluster:
-        old = unpacked(released, directory)
-        cluster.configure([{"web": f"127.0.0.1:{port}"} for port in NODE_PORTS], timing="cautious")
-        write_gateway_file(cluster, "gateway.json5", routes=0)
+def main() -> None:
+    cases = {"restarts": by_restarts, "in-place": in_place, "one-down": with_one_down, "refusals": refusals.run_all}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary", type=Path)
+    parser.add_argument("released", type=Path, help="the previous release, which may be compressed with xz")
+    parser.add_argument("case", choices=cases)
+    options = parser.parse_args()
+    enter_namespaces(or_skip="the upgrade from the previous release")
+    with tempfile.TemporaryDirectory(prefix="gwnode-released-") as directory, ending_descendants():
+        new, old = str(options.binary.resolve()), unpacked(str(options.released.resolve()), directory)
+        cluster = Nodes(old, Path(directory), size=1 if options.case == "refusals" else 3)
+        start_backend()
         try:
-            cluster.start(1, 2, 3, binary=old)
-            cluster.wait_until_connected()
-            knows_levels = level(cluster) is not None
-            roll(cluster, new, range(1, 4))
-            check("the released program and this one run side by side, and all nodes have the same state", holds=True)
-            roll(cluster, old, range(4, 7))
-            check("the nodes go back to the released program with all that was agreed on since", holds=True)
-
-            for node in (3, 2):
-                cluster.restart(node, new)
-            cluster.wait_until_connected()
-            write_gateway_file(cluster, "next.json5", routes=8)
-            if knows_levels:
-                raise_level_beside_older_node(cluster)
-            else:
-                raise_level_after_last_upgrade(cluster, new)
-            for number in range(1, 7):
-                check(
-                    f"key {number} is there", holds=cluster.check_output("keys", "get", f"turn/{number}") == str(number)
-                )
-            unread = logged(cluster, UNREADABLE)
-            check(f"no node skipped anything {unread[:1]}", holds=not unread)
-            if not knows_levels:
-                go_back_too_late(cluster, old)
-                upgrade_too_late(cluster, new)
-        except CheckError as error:
+            cases[options.case](cluster, new, old)
+        except (CheckError, OSError) as error:
             sys.exit(f"FAILED: {error}\n{cluster.log_tails()}")
 
 
-main(sys.argv[1], sys.argv[2])
+main()

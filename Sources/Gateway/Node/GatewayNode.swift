@@ -90,7 +90,7 @@ package final class GatewayNode: Sendable {
         if workers.engine == .epoll, configuration.virtualAddress.guardTarget != nil { Self.startMemoryHolder() }
         let localOffer = UpgradeOffer(
             configuration, workers: workers.count, guardVersion: MessageToVirtualIPGuard.version)
-        let inherited = try oldProcess?.takeOver(configuration, path: path, localOffer, version: gwnodeVersion)
+        let inherited = try oldProcess?.takeOver(configuration, localOffer, version: gwnodeVersion)
         workers.inherit(inherited?.listeners.filter { $0.key != configuration.remoteAdmin?.address } ?? [:])
         if inherited?.hadQuorum == false {
             try ForceNewClusterRequest(dataDirectory: configuration.dataDirectory).carryOutIfPending(configPath: path)

@@ -86,6 +86,7 @@ struct RunCommand: Command {
             Log.error("not starting: \(refusal)")
             return .removed
         }
+        try oldProcess?.checkVersions(configuration, path: path)
         if oldProcess?.raisesLevel == false, let refusal = PredecessorLevelCheck(configPath: path).refusal() {
             throw StartupError(refusal)
         }

@@ -15,7 +15,8 @@ final class HealthCheckPrograms {
     private static let maxRuns = HealthProbeScheduler.maximumPrograms * 2
     /// These are meant for gwnode's own processes.
     private static let removedVariables = [
-        "GWNODE_CERTIFICATES_COMPARED_BY", "GWNODE_CRASH_FILE", "GWNODE_CUTOFFS_AWAITED_BY", "GWNODE_LOG_FORMAT",
+        "GWNODE_CERTIFICATES_COMPARED_BY", "GWNODE_CRASH_FILE", "GWNODE_CUTOFFS_AWAITED_BY", "GWNODE_LEVEL_RAISED_BY",
+        "GWNODE_LOG_FORMAT",
         "GWNODE_TLS_CONNECTIONS_OFFERED_BY", "NOTIFY_SOCKET",
     ]
 

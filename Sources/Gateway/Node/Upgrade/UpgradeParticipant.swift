@@ -1,3 +1,4 @@
+import Model
 import VirtualIP
 
 /// A process that has to work together with this one during or after an upgrade in place.
@@ -11,8 +12,6 @@ package struct UpgradeParticipant: Equatable, Sendable {
         case replacedProcess
         case newProcess
     }
-
-    private static let previousRelease: [Int] = [0, 4, 0]
 
     private let role: Role
     private let pid: Int32
@@ -37,17 +36,12 @@ package struct UpgradeParticipant: Equatable, Sendable {
 
     /// Returns why the upgrade must not take place and what to do instead, or nil if no participant is too old.
     package static func refusal(among participants: [UpgradeParticipant]) -> String? {
-        participants.filter(\.isTooOld).min { $0.role < $1.role }?.refusal
-    }
-
-    private var isTooOld: Bool {
-        let numbers: [Int] = version.split { !$0.isNumber }.compactMap { Int($0) }
-        return numbers.lexicographicallyPrecedes(Self.previousRelease)
+        participants.filter { Release(version: $0.version) == .older }.min { $0.role < $1.role }?.refusal
     }
 
     /// These texts must avoid the wordings on which `packaging/service/after-install` restarts the service.
     private var refusal: String {
-        let previous: String = Self.previousRelease.map { String($0) }.joined(separator: ".")
+        let previous: String = Release.previousVersion
         switch role {
         case .oldProcess:
             return "version \(gwnodeVersion) takes over only from \(previous) or later, and this node runs \(version): "

@@ -51,17 +51,23 @@ package final class UpgradePredecessorProcess: Sendable {
         return offer
     }
 
+    /// Throws if the node has a process from before the previous release.
+    package func checkVersions(_ node: NodeConfiguration, path: String) throws(StartupError) {
+        // Exiting with the offer unread would reset the channel, and the old process could miss the refusal.
+        _ = try offer()
+        let finder: UpgradeParticipantFinder = UpgradeParticipantFinder(
+            oldProcess: pid, nodeFile: path, guardTarget: node.virtualAddress.guardTarget)
+        try refuseOlder(finder.find())
+    }
+
     /// Runs the upgrade handshake, and returns the old process's state and descriptors once that process has suspended
     /// consensus.
     ///
     /// - Parameter localOffer: This process's settings, which must be compatible with those of the old process.
     func takeOver(
-        _ node: NodeConfiguration, path: String, _ localOffer: UpgradeOffer, version: String
+        _ node: NodeConfiguration, _ localOffer: UpgradeOffer, version: String
     ) throws(StartupError) -> InheritedNodeState {
         let offer: UpgradeOffer = try self.offer()
-        let finder: UpgradeParticipantFinder = UpgradeParticipantFinder(
-            oldProcess: pid, nodeFile: path, guardTarget: node.virtualAddress.guardTarget)
-        try refuseOlder(finder.find())
         if let reason = UpgradePreflight.blocker(node) { throw StartupError(reason) }
         if !offer.hasRemoteAdmin, let reason = node.newRemoteAdminProblem { throw StartupError(reason) }
         // This check comes last, because the Debian package restarts the service if the versions are incompatible.

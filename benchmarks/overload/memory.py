@@ -87,11 +87,11 @@ async def visit(seconds: int) -> list[bool]:
     return await asyncio.gather(*map(visitor, range(seconds * VISITS_PER_SECOND)))
 
 
-def measure(testbed: Testbed, load: Load, times: float, seconds: int, *, sets_budget: bool) -> Result:
+def measure(testbed: Testbed, load: Load, times: float, seconds: int) -> Result:
     descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)[0] - SPARE_DESCRIPTORS
     clients = min(int(times * BUDGET / load.client_bytes), descriptors, MOST_CLIENTS)
     certificate = make_certificate(testbed.folder, "cheap", f"DNS:{BUSY_HOST},DNS:{OTHER_HOST}")
-    limits = {"memory": f"{BUDGET // MEGABYTE}MB"} if sets_budget else None
+    limits = {"memory": f"{BUDGET // MEGABYTE}MB"}
     with testbed.gwnode(certificate, workers=2, limits=limits) as pid:
         samples = [take_sample(pid)]
         before = samples[0].total

@@ -2,7 +2,7 @@
 public struct BinaryWriter {
     @usableFromInline var content: [UInt8] = []
     /// The feature level (the cluster-wide version of the binary formats) to write at. Fields that were added in later
-    /// levels are omitted, so that older nodes can read the output.
+    /// levels are omitted, so that every member can read the output.
     public var level = FeatureLevel.released
 
     public init(reserving capacity: Int = 0) { content.reserveCapacity(capacity) }

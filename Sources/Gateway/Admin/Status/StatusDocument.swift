@@ -27,8 +27,7 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     package var omittedProblems: Int?
     /// The cluster's feature level, which determines the formats that all members can read.
     package var featureLevel: Int?
-    /// The members whose versions are too old for the cluster to raise its feature level, each with the reason. Absent
-    /// if there are none.
+    /// The members that may still run an earlier release, each with its version. Absent if there are none.
     package var olderMembers: [String]?
     /// The certificates that the cluster obtains through ACME. Absent if there are none.
     package var certificates: [Certificate]?

@@ -14,6 +14,7 @@ package struct ACMEManager {
         /// The age after which an order no longer keeps others from starting.
         static let turn = Nanoseconds.seconds(60)
         static let jobs = 64
+        static let namesPerRemoval: Int = 500
         static let scanInterval = Nanoseconds.seconds(2)
     }
 
@@ -162,7 +163,7 @@ package struct ACMEManager {
     /// Returns true once no name is left to remove, so that there is room for the configured ones.
     private mutating func removeObsoleteNames(_ inputs: ACMEInputs) -> Bool {
         if obsoleteNames.isEmpty { return true }
-        let batch = Array(obsoleteNames.prefix(GatewayLimits.legacyManagedNames))
+        let batch = Array(obsoleteNames.prefix(Limit.namesPerRemoval))
         if case .pending = operations.record(.remove(batch), for: .nameRemoval, inputs) { return false }
         obsoleteNames.removeFirst(batch.count)
         return removeObsoleteNames(inputs)

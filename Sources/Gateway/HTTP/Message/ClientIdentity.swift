@@ -1,7 +1,6 @@
 import Glibc
 
-/// The stored parts of a verified client certificate, separated by line feeds. All are empty without a certificate, and
-/// those after `chain` are empty on a connection that has migrated from 0.3.0 or earlier.
+/// The stored parts of a verified client certificate, separated by line feeds. All are empty without a certificate.
 public struct ClientIdentity: @unchecked Sendable {
     private let text: UnsafeRawBufferPointer
 

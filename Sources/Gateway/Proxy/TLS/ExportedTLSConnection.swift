@@ -17,7 +17,7 @@ package struct ExportedTLSConnection: Sendable {
     /// True if the client has ended its direction.
     package var isPeerClosed: Bool
     package var hasSentCloseNotify: Bool
-    /// This is set only by listeners with `clientCertificates.hosts`, because nodes below level 5 cannot decode it.
+    /// This is set only by listeners with `clientCertificates.hosts`, because only those need it.
     var serverName: [UInt8]?
     var hasServedOtherHosts: Bool = false
 

@@ -63,7 +63,6 @@ class History:
     def upgrade_first(self, replace: Replace, node: int) -> None:
         replace(node, self.new)
         wait_for(f"level {RELEASED_LEVEL}", lambda: self.cluster.level() == RELEASED_LEVEL, ignoring=(OSError,))
-        check(f"the level is {RELEASED_LEVEL} while the others run the previous release", holds=True)
 
     def expect_closed_gate(self, *members: str) -> None:
         """gw2 runs this program."""

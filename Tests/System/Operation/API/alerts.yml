@@ -404,7 +404,7 @@ tests:
       - { series: 'gwnode_certificate_expiration_timestamp_seconds{cluster="b",file="365d"}', values: "1213200x5" }
       - { series: 'gwnode_certificate_start_timestamp_seconds{cluster="a",file="365d"}', values: "-30330000x5" }
       - { series: 'gwnode_certificate_start_timestamp_seconds{cluster="b",file="365d"}', values: "-30322800x5" }
-      # Older nodes do not report the start.
+      # A CA has no start.
       - { series: 'gwnode_certificate_expiration_timestamp_seconds{cluster="a",file="unknown"}', values: "1206000x5" }
       - { series: 'gwnode_certificate_expiration_timestamp_seconds{cluster="b",file="unknown"}', values: "1213200x5" }
       - { series: 'gwnode_certificate_problems{cluster="a"}', values: "1x5" }

@@ -91,7 +91,7 @@ package enum RateLimitSyncMessage: Equatable, Sendable {
     case role(RateLimitPeerRole)
 
     private static let version: UInt8 = 1
-    /// Marks a list of quota requests in which each is followed by `resetsIn`. Only feature level 3 has such limits.
+    /// Marks a list of quota requests in which each is followed by `resetsIn`.
     private static let kindWithResets: UInt8 = 6
     /// The maximum number of list entries in one message, which keeps the message within the transport's size limit.
     static let maxEntries = 30_000

@@ -54,7 +54,7 @@ package final class RateLimiter: Sendable {
         return store.usedRequests(bucket.key, settings, at: now)
     }
 
-    /// Sets what a consumer has used of a quota to zero, on all nodes. This needs feature level 4.
+    /// Sets what a consumer has used of a quota to zero, on all nodes.
     package func reset(_ quota: RateLimit, of consumer: String, at now: Instant, _ time: WallTime) {
         let bucket = RateLimitBuckets(quota).bucket(ofConsumer: consumer, at: now, time)
         guard let settings = bucket.settings, let reset = quota.rate?.reset else { return }

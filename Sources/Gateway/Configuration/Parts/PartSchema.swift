@@ -50,7 +50,8 @@ extension Schema where Value == GatewayConfiguration {
             upstream.grantedNetworks = scope.grant?.backends
             // A part cannot know which other upstreams on its hosts are sticky.
             if upstream.sticky?.cookie == StickySessionSettings.standardCookie {
-                upstream.sticky?.cookie = StickySessionSettings.standardCookie(of: upstream.name)
+                let cookie: String = StickySessionSettings.standardCookie(of: upstream.name)
+                upstream.sticky?.cookie = cookie
             }
             return upstream
         }

@@ -57,7 +57,6 @@ READINESS = [
 ]
 TLS = ["Sources/TLS", "Sources/COpenSSL", "Sources/Gateway/Proxy/TLS"]
 UPGRADES = [
-    "Sources/Gateway/Control/Upgrade",
     "Sources/Gateway/Node/Upgrade",
     "Sources/VirtualIP/Guard",
     "Sources/gwnode/Commands/Upgrade",

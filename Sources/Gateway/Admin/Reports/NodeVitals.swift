@@ -177,6 +177,8 @@ package struct NodeVitals: Equatable, Sendable {
         }
         write(.pid) { $0.write(pid) }
         write(.newestLevel) { $0.write(newestLevel) }
+        // Without this, version 0.4.0 would not wait for this node to confirm a change.
+        write(.confirmsChanges) { $0.write(true) }
         if !impairments.all.isEmpty { write(.impairments) { $0.write(list: impairments.all) } }
         if portProbes != ClientPortProbes() { write(.portProbes, portProbes.write) }
         if !networksWithRouter.isEmpty { write(.networksWithRouter) { $0.write(list: networksWithRouter) } }
@@ -204,8 +206,6 @@ package struct NodeVitals: Equatable, Sendable {
         if let checkPrograms { write(.checkPrograms) { $0.write(list: checkPrograms) { $0.write($1) } } }
         if let timing { write(.timing) { $0.write(timing) } }
         if let nodeFile { write(.nodeFile) { $0.write(nodeFile) } }
-        // Without this, version 0.4.0 would not wait for this node to confirm a change.
-        write(.confirmsChanges) { $0.write(true) }
         if let wallTime { write(.wallTime) { $0.write(wallTime) } }
         if let unreachablePeers { write(.unreachablePeers, unreachablePeers.write) }
         if !bgpFamilies.isEmpty { write(.bgpFamilies) { $0.write(bgpFamilies.rawValue) } }

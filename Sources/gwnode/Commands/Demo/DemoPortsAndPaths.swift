@@ -107,7 +107,7 @@ package struct DemoPortsAndPaths {
             // A protected API, a cached shop, a route and an upstream for each load balancing algorithm, and a default.
             {
                 virtualAddresses: ["\(virtualAddress.ip)"],
-                listeners: [{ name: "web", port: \(virtualAddress.port), ipv6: false }],
+                listeners: [{ name: "web", port: \(virtualAddress.port) }],
 
                 rateLimits: [{ name: "per-consumer", requests: 180, per: "1m", burst: 5, by: "consumer" }],
 

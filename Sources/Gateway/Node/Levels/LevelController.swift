@@ -62,7 +62,7 @@ struct LevelController {
             }
         context.dataPlane.vitals.recordProblem(
             Self.subject, .degraded, summary: "the upgrade cannot finish: \(obstacle)",
-            effect: "clients are served as before, but most changes are refused"
+            effect: "clients are served as before, but many changes are refused"
                 + (level < .third ? ", and no certificates are ordered" : ""),
             command: command)
     }

@@ -124,14 +124,30 @@ extension NodeAdminServices {
 
     /// Gives the cluster an encryption key unless it has one, without waiting for the other nodes to get it.
     func introduceFirstKey(by author: String, _ completion: @escaping AdminCompletion<Void>) {
-        withCurrentState(orFail: completion) { state in
+        withStateForKeys(by: author, orFail: completion) { state in
             guard state.encryptionKeyID == nil, state.secrets.nextKeyID == nil else { return completion(.success(())) }
             introduceKey(reusesMainKey: true, by: author) { completion($0.map { _ in }) }
         }
     }
 
     func rotateEncryptionKey(by author: String, _ completion: @escaping AdminCompletion<UInt64>) {
-        withCurrentState(orFail: completion) { _ in introduceKey(reusesMainKey: false, by: author, completion) }
+        withStateForKeys(by: author, orFail: completion) { _ in
+            introduceKey(reusesMainKey: false, by: author, completion)
+        }
+    }
+
+    /// Calls `body` on the control thread once the state can name a key, so that a refusal leaves no key file behind.
+    private func withStateForKeys<Value>(
+        by author: String, orFail completion: @escaping AdminCompletion<Value>,
+        _ body: @escaping @Sendable (ClusterState) -> Void
+    ) {
+        withCurrentState(orFail: completion) { state in
+            if state.level >= .third { return body(state) }
+            commit(.raiseLevel(.third, author: author, at: .now())) { result in
+                if case .failure(let failure) = result { return completion(.failure(failure)) }
+                withCurrentState(orFail: completion, body)
+            }
+        }
     }
 
     /// Saves a key on this node, and announces it so that the others fetch it. Runs on the control thread, which is the

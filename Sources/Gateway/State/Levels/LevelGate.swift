@@ -66,7 +66,7 @@ package struct LevelGate: Sendable {
         if needed <= state.level { return .propose(command) }
         if let obstacle {
             return requirement == nil
-                ? admit(command.unconditional, despite: obstacle) : .refuse(.awaitsUpgrade(obstacle))
+                ? admit(command.withoutSafeguards, despite: obstacle) : .refuse(.awaitsUpgrade(obstacle))
         }
         if isNew { return .raise(to: .newest) }
         if needed <= .ofPreviousRelease { return .raise(to: .ofPreviousRelease) }
@@ -80,21 +80,49 @@ package struct LevelGate: Sendable {
         return .raise(to: needed)
     }
 
-    /// Lets through what the present level can store, so that the operator can remove the member or correct the file.
+    /// Lets through what the present level can store, so that the operator can remove the member, correct the file or
+    /// react to an incident.
     private func admit(_ command: ClusterStateCommand, despite obstacle: LevelObstacle) -> Admission {
-        let mayBeUnreadable: Bool = if case .members = obstacle { command.changesFiles } else { false }
-        guard command.requiredLevel <= state.level, !mayBeUnreadable else { return .refuse(.awaitsUpgrade(obstacle)) }
+        guard command.requiredLevel <= state.level else { return .refuse(.awaitsUpgrade(obstacle)) }
+        guard command.changesFiles else { return .propose(command) }
+        // An older member may not know a key of the file.
+        guard case .settings = obstacle, !dropsModeOrSelection(command) else {
+            return .refuse(.awaitsUpgrade(obstacle))
+        }
         return .propose(command)
+    }
+
+    /// The present level does not record what a change drops, so no rollback could restore it.
+    private func dropsModeOrSelection(_ command: ClusterStateCommand) -> Bool {
+        var next: ClusterState = state
+        _ = next.apply(command)
+        return state.selectedBackends.keys.contains { upstream in next.selectedBackends[upstream] == nil }
+            || state.backends.contains { key, backend in backend.mode != .enabled && next.backends[key] == nil }
     }
 }
 
 extension ClusterStateCommand {
-    fileprivate var unconditional: ClusterStateCommand {
-        if case .conditional(let command, _) = self { command } else { self }
+    /// The command without the parts that only the level of the previous release can store. They guard against a
+    /// concurrent change, or restore what lower levels never record.
+    fileprivate var withoutSafeguards: ClusterStateCommand {
+        switch self {
+        case .conditional(let command, _): return command.withoutSafeguards
+        case .setBackendMode(var change):
+            change.sparesLastBackend = false
+            return .setBackendMode(change)
+        case .applyConfiguration(var change):
+            change.restoredRevision = nil
+            return .applyConfiguration(change)
+        case .applyFiles(var change):
+            change.restoredRevision = nil
+            return .applyFiles(change)
+        default: return self
+        }
     }
 
     fileprivate var changesFiles: Bool {
-        switch unconditional {
+        switch self {
+        case .conditional(let command, _): command.changesFiles
         case .applyConfiguration, .applyFiles: true
         default: false
         }

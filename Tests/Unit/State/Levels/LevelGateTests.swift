@@ -83,6 +83,23 @@ import Testing
         }
     }
 
+    @Test func anIncidentCanBeHandledWhileTheRaiseWaits() throws {
+        let backend = BackendKey(upstream: "app", address: try #require(SocketAddress("10.0.0.1:80")))
+        let file = ConfigurationChange(
+            source: "{}", backends: [backend], virtualAddresses: [], expectedRevision: nil, author: "eva", at: Self.time
+        )
+        let disable = BackendModeChange(backend: backend, mode: .disabled, author: "eva", at: Self.time)
+        var state = ClusterState()
+        _ = state.apply(.applyConfiguration(file))
+        _ = state.apply(.setBackendMode(disable))
+        let gate = LevelGate(state, MemberReleases([]), sensitiveSettings: ["routes[0] would change"])
+        var (strict, rollback) = (disable, file)
+        (strict.sparesLastBackend, rollback.restoredRevision) = (true, ConfigurationRevision(1))
+        #expect(gate.admit(.setBackendMode(strict), needing: nil) == .propose(.setBackendMode(disable)))
+        #expect(gate.admit(.applyConfiguration(rollback), needing: nil) == .propose(.applyConfiguration(file)))
+        #expect(refusal(gate.admit(Self.file(), needing: nil)) != nil, "a rollback would enable the backend again")
+    }
+
     @Test func theWayBackStaysOpenForADay() {
         let gate = gate(at: .fifth, isConnected: false)
         #expect(gate.dueLevel(upgradedFor: LevelGate.wayBackPeriod - .seconds(1)) == nil)

@@ -188,7 +188,9 @@ extension PeerTransport {
         // This end sends only ACKs, but the peer's congestion window waits for them.
         if hello.lane == .control { Socket.prioritize(connection.descriptor) }
         // A connection from another address stays until the start history shows that this one is not from a clone.
-        closeConnections(replacedBy: connection) { $0.address.ip == connection.address.ip }
+        // So does the admitted control lane, because the peer would get no entries in between.
+        let admitted: UInt64? = links[hello.from]?.inboundControl?.token
+        closeConnections(replacedBy: connection) { $0.address.ip == connection.address.ip && $0.token != admitted }
         connection.phase = .awaitingStartHistory
         connection.deadline = nil
         connection.parser.maxBodyBytes = PeerFrame.maxBodyBytes

@@ -69,7 +69,7 @@ struct ChangeApproval {
     func send(_ request: AdminClientRequest, as action: String, _ client: ClusterAdminClient) throws(CommandError)
         -> AdminClientResponse?
     {
-        let client = refusesHarm || isDryRun ? client.refusingOlderNodes : client
+        let client: ClusterAdminClient = client.refusingOlderNodes
         let parameters = [
             ("strict=true", refusesHarm || asks), ("confirm=true", isConfirmed), ("validate=only", isDryRun),
         ]

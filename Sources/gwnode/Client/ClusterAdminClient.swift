@@ -50,8 +50,8 @@ package struct ClusterAdminClient: Sendable {
         return client
     }
 
-    /// A client that refuses nodes before the previous release, which would ignore `strict` and `validate` and make the
-    /// change. One still runs after a package has been installed whose upgrade was refused.
+    /// A client that refuses nodes before the previous release, which ignore parameters such as `validate` and `part` and
+    /// would make the wrong change. One still runs after a package has been installed whose upgrade was refused.
     var refusingOlderNodes: ClusterAdminClient {
         var client = ClusterAdminClient(addresses: addresses, token: token) {
             request, address throws(AdminExchangeError) in
@@ -256,7 +256,8 @@ package struct ClusterAdminClient: Sendable {
         _ type: Document.Type, _ response: AdminClientResponse
     ) throws(AdminExchangeError) -> Document {
         guard response.status == 200, let document = try? JSONDecoder().decode(type, from: Data(response.body)) else {
-            throw .noResponse("not a gwnode admin API (HTTP status \(response.status))")
+            throw .noResponse(
+                "not the admin API of gwnode \(Release.previousVersion) or later (HTTP status \(response.status))")
         }
         return document
     }

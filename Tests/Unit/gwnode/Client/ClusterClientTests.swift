@@ -67,7 +67,7 @@ private let write = AdminClientRequest(method: .put, target: "/v1/config", timeo
         #expect(failure?.code == .unreachable)
         #expect(
             failure?.lines == [
-                "no node answered (10.0.0.1:1: refused; 10.0.0.2:2: not a gwnode admin API (HTTP status 200)); "
+                "no node answered (10.0.0.1:1: refused; 10.0.0.2:2: not the admin API of gwnode 0.4.0 or later (HTTP status 200)); "
                     + "is a node running, and is --admin or GWNODE_ADMIN correct?"
             ])
     }

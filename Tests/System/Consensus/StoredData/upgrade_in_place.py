@@ -44,7 +44,8 @@ def main(binary: str, released: str) -> None:
     with backends():
         for data_set, expected in data_sets.items():
             print(f"{data_set.name}:", flush=True)
-            with tempfile.TemporaryDirectory(prefix="gwnode-stored-") as directory, ending_descendants():
+            # An upgrade is refused while the disk is slow, and /run is this test's own file system in memory.
+            with tempfile.TemporaryDirectory(dir="/run") as directory, ending_descendants():
                 run("tar", "-xJf", data_set / "cluster.tar.xz", "--no-same-owner", "-C", directory)
                 cluster = StoredCluster(binary, Path(directory), 1)
                 try:

@@ -153,7 +153,8 @@ def main() -> None:
     parser.add_argument("case", choices=cases)
     options = parser.parse_args()
     enter_namespaces(or_skip="the upgrade from the previous release")
-    with tempfile.TemporaryDirectory(prefix="gwnode-released-") as directory, ending_descendants():
+    # An upgrade is refused while the disk is slow, and /run is this test's own file system in memory.
+    with tempfile.TemporaryDirectory(dir="/run") as directory, ending_descendants():
         new, old = str(options.binary.resolve()), unpacked(str(options.released.resolve()), directory)
         cluster = Nodes(old, Path(directory), size=1 if options.case == "refusals" else 3)
         start_backend()

@@ -13,8 +13,7 @@ extension ChangeReview {
         probes = findings.map(\.text)
         skippedNodes = report.skipped.map { node, reason in "\(node) (\(reason))" }.sorted()
         for finding in findings where finding.result.upstream == nil && !finding.failedOn.isEmpty {
-            harms.append(finding.text)
-            if finding.result.isIrreversible { irreversible = true }
+            dangers.append(finding.text)
         }
         let forecast = BackendForecast(difference, findings)
         let networks = NetworkRuleComparison(near: configurations.new.virtualAddresses)

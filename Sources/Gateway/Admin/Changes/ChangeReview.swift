@@ -19,7 +19,11 @@ package indirect enum ProposedChange: Sendable {
 package struct ChangeReview: Codable, Equatable, Sendable {
     /// Each begins with a verb, as in "adds host blog.example.org".
     package var effects: [String] = []
+    /// What the change takes away, beginning with the `dangers`. A terminal asks, and a strict script is refused.
     package var harms: [String] = []
+    /// The harms that nobody is assumed to intend: the change breaks what serves now, or lets a request pass without a
+    /// credential or address that it needs today. They always need confirmation.
+    package var dangers: [String] = []
     /// What will not work, although it takes nothing away.
     package var warnings: [String] = []
     /// The results of the probes.
@@ -28,8 +32,6 @@ package struct ChangeReview: Codable, Equatable, Sendable {
     package var skippedNodes: [String] = []
     /// The revision with which a configuration was compared.
     package var baseRevision: UInt64?
-    /// True if no rollback could repair the harm, so that the change always needs confirmation. Absent otherwise.
-    package var irreversible: Bool?
 
     /// The answer to a dry run without effects. Only a configuration can lack them for another reason.
     package static let unknownSubject = "there is nothing with this name to change"
@@ -51,7 +53,8 @@ package struct ChangeReview: Codable, Equatable, Sendable {
         case .drain(let node, let status): judge(draining: node, status)
         case .memberRemoval(let node, let status): judge(removing: node, status)
         }
-        for list in [\Self.effects, \.harms, \.warnings, \.probes] {
+        harms = dangers + harms
+        for list in [\Self.effects, \.harms, \.dangers, \.warnings, \.probes] {
             self[keyPath: list] = Self.shortened(self[keyPath: list])
         }
     }
@@ -61,6 +64,20 @@ package struct ChangeReview: Codable, Equatable, Sendable {
         let distinct = lines.filter { seen.insert($0).inserted }
         return distinct.count > maxLines
             ? Array(distinct[..<maxLines]) + ["and \(distinct.count - maxLines) more"] : distinct
+    }
+}
+
+extension ChangeReview {
+    package init(from decoder: any Decoder) throws {
+        let values: KeyedDecodingContainer<CodingKeys> = try decoder.container(keyedBy: CodingKeys.self)
+        effects = try values.decode([String].self, forKey: .effects)
+        harms = try values.decode([String].self, forKey: .harms)
+        // During an upgrade, a node of the previous release answers without this key.
+        dangers = try values.decodeIfPresent([String].self, forKey: .dangers) ?? []
+        warnings = try values.decode([String].self, forKey: .warnings)
+        probes = try values.decode([String].self, forKey: .probes)
+        skippedNodes = try values.decode([String].self, forKey: .skippedNodes)
+        baseRevision = try values.decodeIfPresent(UInt64.self, forKey: .baseRevision)
     }
 }
 
@@ -80,7 +97,7 @@ package struct ReviewOptions: Equatable, Sendable {
     package var refusesHarm: Bool { isStrict && !isConfirmed }
 
     package func refuses(_ review: ChangeReview) -> Bool {
-        !review.harms.isEmpty && !isConfirmed && (isStrict || review.irreversible == true)
+        !isConfirmed && !(isStrict ? review.harms : review.dangers).isEmpty
     }
 }
 

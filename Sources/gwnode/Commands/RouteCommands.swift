@@ -53,6 +53,9 @@ struct ExplainCommand: Command {
         options: OptionSyntax.access + [
             OptionSyntax(name: "-H", value: "LINE", summary: "Add a request header. Repeatable.", isRepeatable: true),
             .value("--client", "IP", "The client's address. Default: \(RequestToExplain.defaultClient)."),
+            .value("--consumer", "NAME", "Assume valid credentials of this consumer, or of PROVIDER/NAME."),
+            .list("--group", "NAME", "Assume that the client is in this group. Repeatable."),
+            .value("--claims", "JSON", "Assume a valid token with these claims, such as '{scope: \"read\"}'."),
             .list("--file", "FILE", "Assume that this file is applied. Repeatable."),
             .value("--part", "NAME", "The part that FILE is, or that your token is for."), .format,
             .stale,
@@ -67,6 +70,7 @@ struct ExplainCommand: Command {
             ("gwnode explain https://example.org/api/users", "Explain a GET request"),
             ("gwnode explain POST http://example.org/v1 -H X-Beta:1", "Explain a POST request with a header"),
             ("gwnode explain --file gateway.json5 http://example.org/", "Try a file before you apply it"),
+            ("gwnode explain https://example.org/orders --consumer acme", "Continue past authentication"),
         ])
 
     private let options: CommonOptions
@@ -82,17 +86,24 @@ struct ExplainCommand: Command {
         guard url.contains("://") else {
             throw UsageError("\(printable(url)) is not a URL such as https://example.org/api")
         }
-        request = RequestToExplain(method: method, url: url, headers: arguments.list("-H"), client: address)
+        var request: RequestToExplain = RequestToExplain(
+            method: method, url: url, headers: arguments.list("-H"), client: address)
+        request.identity = AssumedIdentity(
+            consumer: arguments.value("--consumer"), groups: arguments.has("--group") ? arguments.list("--group") : nil,
+            claims: try arguments.value("--claims", as: "a JSON object", AssumedIdentity.claims(parsing:)))
+        self.request = request
         (options, input) = (try .init(arguments), try .init(arguments.list("--file"), arguments))
     }
 
     func run() throws(CommandError) {
         let client = try options.access.makeClient()
-        let parameters = [
+        let parameters: [(String, String?)] = [
             ("method", request.method), ("url", request.url), ("client", "\(request.client)"),
             ("headers", request.headers.joined(separator: "\n")),
+            ("consumer", request.identity?.consumer), ("groups", request.identity?.groups?.joined(separator: "\n")),
+            ("claims", request.identity?.claims?.text),
         ]
-        let query = parameters.map { "\($0)=\(PercentEncoding.encode($1))" }
+        let query = parameters.compactMap { name, value in value.map { "\(name)=\(PercentEncoding.encode($0))" } }
         let files = try input.read(for: client)
         let document: ExplanationDocument
         do throws(CommandError) {
@@ -110,19 +121,8 @@ struct ExplainCommand: Command {
 
     private func explainOffline(_ files: [ConfigurationFile]) throws(CommandError) -> ExplanationDocument {
         let configuration = try ValidateCommand.proposal(of: files).assembled.merged
-        do throws(RequestToExplainError) {
-            return try ExplanationDocument(of: request, in: configuration) { name in
-                let upstream = configuration.upstreams.first { $0.name == name }
-                return (upstream?.backends.map(\.address.description) ?? [])
-                    + (upstream?.discoveredEntries ?? [])
-            }
-        } catch {
-            switch error {
-            case .invalidURL(let text):
-                throw CommandError(.failure, "\(text) is not a URL such as https://example.org/api")
-            case .invalidRequest(let error):
-                throw CommandError(.failure, "the gateway would reject this request: \(error.reason)")
-            }
+        return try CommandError.wrap { () throws(RequestToExplainError) in
+            try ExplanationDocument(withoutCluster: request, in: configuration)
         }
     }
 }

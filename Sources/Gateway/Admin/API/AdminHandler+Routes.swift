@@ -44,7 +44,10 @@ extension AdminHandler {
         _ consistency: AdminServices.Consistency, _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         let confinement = principal.grant.parts == nil ? nil : part
-        services.status(consistency) { [services] status in
+        var request: RequestToExplain = request
+        // A token that is limited to parts must not learn the groups of stored consumers.
+        if confinement != nil, request.identity?.groups == nil { request.identity?.groups = [] }
+        services.status(consistency) { [services, request] status in
             withState(consistency, respond) { state throws(Rejection) in
                 let upstreams: [StatusDocument.Upstream]
                 switch status {

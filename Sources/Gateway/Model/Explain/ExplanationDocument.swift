@@ -9,6 +9,13 @@ package struct RequestToExplain: Equatable, Sendable {
     /// Complete header lines, such as `X-Beta: 1`.
     package var headers: [String]
     package var client: IPAddress
+    /// Takes the place of any credentials in the headers.
+    package var identity: AssumedIdentity?
+    /// The names in the client's certificate, which the listener trusts.
+    package var certificate: SubjectPattern?
+    /// Whether what cannot be verified counts in the client's favour: signatures, passwords, sessions, the verdict of a
+    /// forward-auth server and an omitted certificate. If false, only `identity` and `certificate` admit the client.
+    package var assumesValidCredentials: Bool = true
 
     package init(method: String, url: String, headers: [String], client: IPAddress) {
         self.method = method
@@ -57,7 +64,14 @@ package struct ExplanationDocument: Codable, Sendable {
 }
 
 /// The reason why a `RequestToExplain` does not form a valid request.
-package enum RequestToExplainError: Error, Equatable {
+package enum RequestToExplainError: Error, Equatable, CustomStringConvertible {
     case invalidURL(String)
     case invalidRequest(HTTPError)
+
+    package var description: String {
+        switch self {
+        case .invalidURL(let text): "\(text) is not a URL such as https://example.org/api"
+        case .invalidRequest(let error): "the gateway would reject this request: \(error.reason)"
+        }
+    }
 }

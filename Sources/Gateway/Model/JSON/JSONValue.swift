@@ -17,7 +17,7 @@ package indirect enum JSONValue: Equatable, Sendable {
     }
 
     /// Converts a JSON5 value. Of the members that share a name, the first one is kept.
-    init(json5 value: JSON5Value) {
+    package init(json5 value: JSON5Value) {
         switch value.content {
         case .null: self = .null
         case .boolean(let value): self = .boolean(value)

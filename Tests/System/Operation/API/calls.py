@@ -72,6 +72,8 @@ CALLS = [
     ("removeBackend", "/v1/upstreams/app/backends/127.0.0.1:3", None, {}, 200),
     ("removeBackend", "/v1/upstreams/app/backends/127.0.0.1:3", None, {}, 404),
     ("explainRequest", "/v1/explain?url=http://example.org/x&headers=X-Beta:%201%0AX-Env:%20a", None, {}, 200),
+    ("explainRequest", "/v1/explain?url=http://example.org/x&consumer=acme&groups=a%0Ab&claims=%7B%7D", None, {}, 200),
+    ("explainRequest", "/v1/explain?url=http://example.org/x&claims=scope", None, {}, 400),
     ("explainRequest", "/v1/explain?url=example.org", None, {}, 400),
     ("explainRequest", "/v1/explain?stale", None, {}, 400),
     ("putRouteWeight", "/v1/routes/%2Fsplit/weights/app", {"weight": 4}, {}, 200),

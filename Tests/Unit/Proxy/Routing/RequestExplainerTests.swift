@@ -88,16 +88,17 @@ import Testing
     }
 
     @Test(arguments: [
-        ("http://b.org/a/1", "\"host\" has this path, but needs the host a.org or *.a.org"),
+        ("http://www.c.org/b", "\"other\" has this path, but needs the host c.org"),
+        ("http://e.org/a/1", "\"host\" has this path, but needs the host a.org or *.e.org"),
         ("http://a.org/b", "\"method\" has this path, but needs the match POST"),
         ("http://a.org/c", "\"listener\" has this path, but needs the listener inner"),
-        ("http://b.org/d", "\"both\" has this path, but needs the listener inner, and the host a.org"),
+        ("http://www.a.org/d", "\"both\" has this path, but needs the listener inner, and the host a.org"),
     ])
     func namesTheRouteThatNearlyMatches(url: String, decision: String) throws {
         let file = """
             { listeners: [{ name: "http", port: 80 }, { name: "inner", port: 81 }],
               upstreams: [{ name: "a", backends: ["10.0.0.1:80"] }],
-              routes: [{ name: "host", host: ["a.org", "*.a.org"], path: "/a", upstream: "a", auth: ["key"] },
+              routes: [{ name: "host", host: ["a.org", "*.e.org"], path: "/a", upstream: "a", auth: ["key"] },
                 { name: "other", host: "c.org", path: "/b", upstream: "a" },
                 { name: "method", host: "a.org", path: "/b", match: { methods: ["POST"] }, upstream: "a" },
                 { name: "listener", path: "/c", listeners: ["inner"], upstream: "a" },
@@ -108,6 +109,26 @@ import Testing
         let document = try ExplanationDocument(of: request, in: configuration) { _ in [] }
         #expect(document.status == 404 && document.route == nil && document.part == nil)
         #expect(decisions(document).last == "nearest: the route \(decision)")
+    }
+
+    @Test(arguments: ["http://b.org/v1", "http://app.org/v1", "http://192.0.2.10/v1"])
+    func namesNoRouteOfAnotherSiteAsTheNearest(url: String) throws {
+        #expect(decisions(try explain(url)).last == "route: no route matches the request")
+    }
+
+    @Test(arguments: [(nil, nil), ([], 403)] as [([String]?, Int?)])
+    func assumedConsumerHasItsStoredGroupsUnlessOthersAreGiven(groups: [String]?, status: Int?) throws {
+        let file = """
+            { listeners: [{ name: "http", port: 80 }],
+              routes: [{ path: "/", upstream: "10.0.0.1:80", auth: ["key"], consumers: ["group:staff"] }] }
+            """
+        var request = RequestToExplain(method: "GET", url: "http://a/", headers: [], client: IPAddress(v4: 1))
+        request.identity = AssumedIdentity(consumer: "bob", groups: groups, claims: nil)
+        let document = try ExplanationDocument(
+            of: request, in: try GatewayConfiguration.read(Array(file.utf8), file: "g"),
+            consumers: .after([("bob", .put(groups: ["staff"]))])
+        ) { _ in [] }
+        #expect(document.status == status)
     }
 
     @Test(arguments: [("https://shop.org", 204), ("https://evil.org", 403)])

@@ -365,7 +365,11 @@ extension OpenAPIOperation {
             .url,
             .query("method", "The request method. Default: GET.", ["type": "string"]),
             .query("headers", "The request headers, one per line, such as `X-Beta: 1`.", ["type": "string"]),
-            .query("client", "The client's IP address.", ["type": "string"]), .part, .stale,
+            .query("client", "The client's IP address.", ["type": "string"]),
+            .query("consumer", "Assume valid credentials of `NAME` or `PROVIDER/NAME`.", ["type": "string"]),
+            .query("groups", "Assume that the client is in these groups, one per line.", ["type": "string"]),
+            .query("claims", "Assume a valid token with these claims, as a JSON object.", ["type": "string"]),
+            .part, .stale,
         ], response: .document(ExplanationDocument.self), errorStatuses: readErrorStatuses + [404, 409])
 
     fileprivate static let watch = Self(

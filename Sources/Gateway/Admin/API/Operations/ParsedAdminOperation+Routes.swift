@@ -24,8 +24,19 @@ extension ParsedAdminOperation {
             throw rejection(400, "parameter client is not an IP address", "write it like 203.0.113.9 or 2001:db8::9")
         }
         let headers = request.query["headers"]?.split(whereSeparator: \.isNewline).map(String.init) ?? []
-        return RequestToExplain(
+        var explained: RequestToExplain = RequestToExplain(
             method: request.query["method"] ?? "GET", url: url, headers: headers, client: address)
+        explained.identity = try assumedIdentity(request)
+        return explained
+    }
+
+    private static func assumedIdentity(_ request: AdminRequest) throws(Rejection) -> AssumedIdentity? {
+        let claims: JSONValue? = request.query["claims"].flatMap(AssumedIdentity.claims(parsing:))
+        if request.query["claims"] != nil, claims == nil {
+            throw rejection(400, "parameter claims is not a JSON object", "write it like {\"scope\": \"read\"}")
+        }
+        let groups: [String]? = request.query["groups"]?.split(whereSeparator: \.isNewline).map(String.init)
+        return AssumedIdentity(consumer: request.query["consumer"], groups: groups, claims: claims)
     }
 }
 

@@ -19,7 +19,7 @@ struct CompiledAPIConsumer {
     /// Compiles an API consumer into `arena`, with the header lines that identify it to backends.
     ///
     /// - Parameter extraLines: Header lines for backends in addition to `X-Consumer-Name` and `X-Consumer-Groups`.
-    private init(
+    init(
         _ name: String, provider: String = "", groups: [String], passwordHash: PasswordHash? = nil,
         extraLines: String = "",
         in arena: MemoryArena

@@ -195,6 +195,16 @@ struct RouteAuthRules {
         }
     }
 
+    /// The sign-in page of the route's auth server, if the client is a browser. Other clients are not redirected,
+    /// because they would mistake that page for the real response.
+    func signInPage(for parsed: ParsedRequest) -> CompiledTemplate? {
+        let method = parsed.head.traits.method
+        guard let page = forwardAuth?.pointee.signInURL, method == .get || method == .head,
+            LocalResponseFormat.negotiate(inHead: parsed.bytes) == .html
+        else { return nil }
+        return page
+    }
+
     func authorizes(_ consumer: UnsafePointer<CompiledAPIConsumer>) -> Bool {
         allowedConsumers.allSatisfy { $0.contains(consumer) }
     }

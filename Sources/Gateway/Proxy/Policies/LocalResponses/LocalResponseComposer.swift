@@ -20,9 +20,8 @@ struct LocalResponseComposer {
         _ fields: borrowing HeaderFieldTable
     ) -> UnsafeRawBufferPointer {
         var settings = settings
-        let origin: ResponseHeaderEdits.Origin = if case .directResponse = localResponse { .content } else { .gateway }
         let variant = request.pointee.plan?.pointee.responseHeaders?.pointee.variant(
-            for: localResponse.status, from: origin)
+            for: localResponse.status, from: localResponse.origin)
         let (edits, replacedFields) = (variant?.pointee.edits, variant?.pointee.replacedFields ?? [])
         if !replacedFields.contains(.strictTransport) { settings.edits.add(listenerFields) }
         if localResponse.hasExtraFields {
@@ -74,12 +73,8 @@ struct LocalResponseComposer {
         output.write(request.pointee.steps.authentication.responseLines.bytes)
         let idEnd = edits?.droppedNames.drop(fromLines: 0..<output.end, of: linesBuffer).upperBound ?? output.end
         output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: linesBuffer[idEnd...]))
-        let (plan, variables) = (request.pointee.plan, request.pointee.variables)
-        edits?.write(variables, to: &output)
-        plan?.pointee.securityHeaders?.pointee.write(excluding: fields, count: 0, of: .empty, and: edits, to: &output)
-        if let variables {
-            plan?.pointee.cors?.pointee.writeResponseFields(for: variables.origin, status: status, &output)
-        }
+        request.pointee.plan?.pointee.writeResponseLines(
+            status: status, edits, request.pointee.variables, fields, to: &output)
         return UnsafeRawBufferPointer(rebasing: linesBuffer[..<(idEnd + (output.count ?? 0))])
     }
 
@@ -126,6 +121,10 @@ struct LocalResponseComposer {
 }
 
 extension LocalResponse {
+    var origin: ResponseHeaderEdits.Origin {
+        if case .directResponse = self { .content } else { .gateway }
+    }
+
     /// Whether this gateway-generated response has extra header lines, which are then stored in the request's
     /// `replayBuffer` in place of the request head.
     fileprivate var hasExtraFields: Bool {
@@ -146,6 +145,16 @@ extension LocalResponse {
 }
 
 extension RoutePlan {
+    /// Writes the route's header lines for a response that has no fields of a backend.
+    func writeResponseLines(
+        status: UInt16, _ edits: CompiledHeaderEdits?, _ variables: RequestVariables?,
+        _ fields: borrowing HeaderFieldTable, to output: inout HeadWriter
+    ) {
+        edits?.write(variables, to: &output)
+        securityHeaders?.pointee.write(excluding: fields, count: 0, of: .empty, and: edits, to: &output)
+        if let variables { cors?.pointee.writeResponseFields(for: variables.origin, status: status, &output) }
+    }
+
     /// The body that the operator has configured for this local response, or nil to use the default.
     fileprivate func customBody(for localResponse: LocalResponse) -> ResponseBodyTemplate? {
         if case .directResponse = localResponse, case .fixed(_, let text?) = responseSource?.pointee { return text }

@@ -15,16 +15,15 @@ struct RequestRoutingExplainer: RequestStepRunner {
         let listener: Listener
     }
 
-    private(set) var document = ExplanationDocument()
-    private let configuration: GatewayConfiguration
+    private(set) var explanation: Explanation = Explanation()
+    private let gateway: ExplainedGateway
+    private let assumed: RequestToExplain
     private let headers: BackendRequestHeaders
-    private let consumers: APIConsumerDirectory
-    private let tlsServers: [String: TLSServerContext]
-    private let hostsOfLostCertificates: [String: CertifiedHosts]
     /// The name of the listener to which the request's host is redirected.
     private var redirectTarget: String?
     private var variables: RequestVariables?
     private var consumer: UnsafePointer<CompiledAPIConsumer>?
+    private var hasAuth: Bool = false
     private var explainedLimits = 0
     private var cacheDecisions: [String] = []
     private var forwardedToken = UnsafeRawBufferPointer.empty
@@ -38,24 +37,17 @@ struct RequestRoutingExplainer: RequestStepRunner {
     /// - Parameter usableBackends: Returns the addresses of the named upstream's backends that currently accept
     ///   requests.
     init(
-        _ request: SyntheticRequest, from peer: IPAddress, in configuration: GatewayConfiguration,
-        _ consumers: APIConsumerDirectory, tlsServers: [String: TLSServerContext],
-        hostsOfLostCertificates: [String: CertifiedHosts],
+        _ request: SyntheticRequest, as assumed: RequestToExplain, in gateway: ExplainedGateway,
         usableBackends: (String) -> [String]
     ) {
-        self.configuration = configuration
-        let tracing = CompiledTracingPolicy(configuration.tracing)
-        defer { tracing.deallocate() }
-        headers = request.headers(
-            from: peer, request.listener(in: configuration)?.proxies ?? configuration.clients.proxies, tracing: tracing)
-        self.consumers = consumers
-        self.tlsServers = tlsServers
-        self.hostsOfLostCertificates = hostsOfLostCertificates
+        (self.gateway, self.assumed) = (gateway, assumed)
+        headers = request.headers(as: assumed, in: gateway.configuration, arena)
         buffer = .allocate(byteCount: Self.bufferSize, alignment: 16)
         defer { buffer.deallocate() }
         guard let listener = listener(for: request) else { return }
         var redirected = document
         explainRoute(request, on: listener, usableBackends: usableBackends)
+        doubtUnusedIdentity()
         guard redirectTarget != nil, document.status == Int(LocalResponse.httpsRedirect.status) else { return }
         // The route has no say in a listener's redirect, and would only distract.
         redirected.status = document.status
@@ -68,33 +60,28 @@ struct RequestRoutingExplainer: RequestStepRunner {
         if let endpoint = configuration.signInEndpoint(of: request) {
             guard passesSteps(subject(request, .unmatched(.none), path: "/", listener)) else { return }
             record("authentication", "\(endpoint), to which the gateway responds itself")
-            document.status = 302
-            return
+            return respond(with: .redirected(302), on: listener)
         }
         recordReplacedHeaders(of: request)
-        let finder = StandaloneRouteMatcher(
-            configuration.routes, rateLimits: configuration.rateLimits, providers: configuration.authProviders,
-            grants: configuration.partGrants)
+        let finder: StandaloneRouteMatcher = gateway.matcher
         guard let match = finder.find(request, headers, listener: listener.name) else {
             record("route", "no route matches the request")
-            let nearest =
-                routeOutsideGrant(request, listener)
-                ?? RouteNearMiss.description(
-                    of: request, headers, listener: listener.name, among: configuration.routes)
-            if let nearest { record("nearest", nearest) }
+            if let nearest = gateway.nearMiss.description(of: request, headers, listener: listener.name) {
+                record("nearest", nearest)
+            }
             let subject = subject(request, .unmatched(configuration.unmatchedBehavior), path: "/", listener)
-            if passesSteps(subject) { document.status = Int(LocalResponse.noRoute.status) }
+            if passesSteps(subject) { respond(with: .noRoute, on: listener, subject.plan) }
             return
         }
-        let route = configuration.routes[match.route]
+        let route = gateway.routes[match.route]
         document.route = route.label
         document.part = route.part
-        document.index = match.route - (configuration.routes.firstIndex { $0.part == route.part } ?? 0)
+        hasAuth = !route.behavior.auth.isEmpty
+        document.index = gateway.indexInFile(ofRoute: match.route)
         record("route", "\(route.label): \(reason(route, path: route.paths[match.path]))")
         if let conflict = match.conflict {
-            record("readings", conflict.description(among: configuration.routes))
-            document.status = Int(LocalResponse.ambiguousRequest.status)
-            return
+            record("readings", conflict.description(among: gateway.routes))
+            return respond(with: .ambiguousRequest, on: listener)
         }
         protectedPath = { [headers] in
             finder.protectedPath(ofFile: $0, after: $1, on: match, request, headers, listener: listener.name)
@@ -103,6 +90,13 @@ struct RequestRoutingExplainer: RequestStepRunner {
         if passesSteps(subject) { explainForwarding(subject, usableBackends: usableBackends) }
     }
 
+    private var document: ExplanationDocument {
+        get { explanation.document }
+        set { explanation.document = newValue }
+    }
+
+    private var configuration: GatewayConfiguration { gateway.configuration }
+    private var consumers: APIConsumerDirectory { gateway.consumers }
     private var client: IPAddress { headers.context.client }
 
     private var parsed: ParsedRequest {
@@ -131,19 +125,52 @@ struct RequestRoutingExplainer: RequestStepRunner {
 
     private mutating func record(_ step: String, _ decision: String) { document.record(step, decision) }
 
+    /// Records that the request cannot be as it was described.
+    private mutating func doubt(_ step: String, _ reason: String) {
+        record(step, reason)
+        explanation.doubt = explanation.doubt ?? reason
+    }
+
+    /// A route that has lost its `auth` serves every identity, so a test of one would keep passing.
+    private mutating func doubtUnusedIdentity() {
+        guard assumed.identity != nil, !hasAuth, document.status.map({ $0 < 300 }) ?? true, document.route != nil else {
+            return
+        }
+        doubt("authentication", "the route has no auth, so it serves everybody and the identity is not used")
+    }
+
+    private mutating func respond(
+        with response: LocalResponse, lines: [UInt8] = [], on listener: Listener,
+        _ plan: UnsafePointer<RoutePlan>? = nil
+    ) {
+        document.status = Int(response.status)
+        predictResponse(from: .gateway(response, lines: lines), on: listener, plan)
+    }
+
+    private mutating func predictResponse(
+        from source: PredictedResponse.Source, on listener: Listener, _ plan: UnsafePointer<RoutePlan>?
+    ) {
+        explanation.response = PredictedResponse(
+            source: source, plan: plan, variables: variables, listener: listener, arena: arena)
+    }
+
     /// Returns the listener on the request's port, or else the first one for its scheme. Returns nil if there is none.
     private mutating func listener(for request: SyntheticRequest) -> Listener? {
         guard let listener = request.listener(in: configuration) else {
-            record("listener", "no listener for \(request.isSecure ? "https" : "http")")
+            doubt("listener", "no listener for \(request.isSecure ? "https" : "http")")
             return nil
+        }
+        if !listener.ports.contains(request.port), !request.canOnlyMean(listener, in: configuration) {
+            explanation.doubt =
+                "no listener for this scheme has port \(request.port); put a listener's port into the URL"
         }
         redirectTarget = listener.redirectTo
         var redirect: String = listener.redirectTo.map { ": redirects all requests to \($0)" } ?? ""
         if let target = listener.redirectCertifiedTo {
-            if tlsServers[target]?.hasCertificate(for: String(decoding: request.host, as: UTF8.self)) == true {
+            if gateway.tlsServers[target]?.hasCertificate(for: String(decoding: request.host, as: UTF8.self)) == true {
                 redirectTarget = target
                 redirect = ": redirects this host to \(target), which has a certificate for it"
-            } else if hostsOfLostCertificates[target]?.contains(request.host) == true {
+            } else if gateway.hostsOfLostCertificates[target]?.contains(request.host) == true {
                 redirectTarget = target
                 redirect =
                     ": redirects this host to \(target), because this node cannot load a certificate that may be for it"
@@ -152,7 +179,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
             }
         }
         record("listener", "\(listener.name), port \(listener.port)\(redirect)")
-        if request.isSecure, let server = tlsServers[listener.name] {
+        if request.isSecure, let server = gateway.tlsServers[listener.name] {
             record(
                 "certificate", Self.describe(server.selection(for: String(decoding: request.serverName, as: UTF8.self)))
             )
@@ -165,15 +192,6 @@ struct RequestRoutingExplainer: RequestStepRunner {
         if selection.coversName { return names }
         let effect: String = names.isEmpty ? "a TLS error" : "the default, \(names)"
         return "none covers this host now, so clients get \(effect)"
-    }
-
-    /// Names the route that would match if its part had no grant.
-    private func routeOutsideGrant(_ request: SyntheticRequest, _ listener: Listener) -> String? {
-        let routes = configuration.routes.filter(\.isConfined)
-        let finder = StandaloneRouteMatcher(routes, providers: configuration.authProviders)
-        return finder.find(request, headers, listener: listener.name).map {
-            "the route \(quoted(routes[$0.route].label)) would match, but this host or path belongs to another file"
-        }
     }
 
     private func reason(_ route: Route, path: String) -> String {
@@ -189,7 +207,9 @@ struct RequestRoutingExplainer: RequestStepRunner {
         let clients = CompiledClientPolicy(configuration.clients)
         defer { clients.deallocate() }
         // Nothing is counted, so the counters need not outlive this call.
-        let limits = configuration.rateLimits.map { ($0.name, RateLimitWithStats(limit: $0, stats: RateLimitStats())) }
+        let limits = route.behavior.rateLimits.compactMap { gateway.rateLimits[$0] }.map {
+            ($0.name, RateLimitWithStats(limit: $0, stats: RateLimitStats()))
+        }
         let plan = RoutePlan(
             route, path: path,
             targets: RouteUpstreamIndexMap.RouteTargets(upstreams: Array(0..<Int32(route.upstreams.count)), mirror: -1),
@@ -210,7 +230,11 @@ struct RequestRoutingExplainer: RequestStepRunner {
             into: UnsafeMutableRawBufferPointer(mutating: copy))
         variables = count.map { RequestVariables(UnsafeRawBufferPointer(rebasing: copy[..<$0])) }
         let result = count == nil ? .respond(.invalidRequest(.headTooLarge)) : runSteps(parsed, subject, subject.plan)
-        if let response = result.localResponse { document.status = Int(response.status) }
+        if let response = result.localResponse {
+            respond(with: response, lines: result.lines, on: subject.listener, subject.plan)
+        } else {
+            predictResponse(from: .content, on: subject.listener, subject.plan)
+        }
         return result.isNext
     }
 
@@ -225,13 +249,13 @@ struct RequestRoutingExplainer: RequestStepRunner {
         }
         guard let settings = subject.listener.tls?.settings.clientCertificates else { return true }
         let policy = ClientCertificatePolicy(settings)
-        let decision: String =
-            switch (policy.covers(name: request.serverName), settings.mode) {
-            case (false, _): "clients of this server name are not asked for a certificate"
-            case (true, .optional): "clients may send a certificate"
-            case (true, .required): "assuming a client certificate; other clients are refused"
-            }
-        record("handshake", decision)
+        switch (policy.covers(name: request.serverName), settings.mode) {
+        case (false, _): record("handshake", "clients of this server name are not asked for a certificate")
+        case (true, .optional): record("handshake", "clients may send a certificate")
+        case (true, .required) where assumed.assumesValidCredentials || assumed.certificate != nil:
+            record("handshake", "assuming a client certificate; other clients are refused")
+        case (true, .required): doubt("handshake", "the listener refuses clients without a certificate; give one")
+        }
         return request.host.withLowercasedHost { policy.allows($0, onConnectionFor: request.serverName) }
     }
 
@@ -260,6 +284,12 @@ struct RequestRoutingExplainer: RequestStepRunner {
             let result = rules.pointee.check(client)
             record("addresses", "\(client) \(result.isNext ? "is allowed" : "is denied")")
             return result
+        case .clientSubjects(let rules) where !assumed.assumesValidCredentials:
+            let identity: ClientIdentity = headers.context.identity
+            let result: StepResult = rules.pointee.check(identity)
+            let client: String = identity.isEmpty ? "a client without a certificate" : "this certificate"
+            record("certificate", "\(client) \(result.isNext ? "is allowed" : "is denied")")
+            return result
         case .clientSubjects:
             let lists = subject.route.behavior.accessLists.map(\.clientSubjects).filter { !$0.isEmpty }
             let alternatives = Set(lists.map { $0.map(\.description).joined(separator: " or ") })
@@ -269,7 +299,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
         case .rateLimits(let limits, let end):
             for rule in limits.pointee.rules[explainedLimits..<end] {
                 let name = String(decoding: rule.name, as: UTF8.self)
-                guard let limit = configuration.rateLimits.first(where: { $0.name == name }) else { continue }
+                guard let limit = gateway.rateLimits[name] else { continue }
                 rule.applies(to: consumer) ? record(limit) : record("rate limit", "\(name): not for this client")
             }
             explainedLimits = end
@@ -280,7 +310,10 @@ struct RequestRoutingExplainer: RequestStepRunner {
             let origin = String(decoding: variables?.origin ?? .empty, as: UTF8.self)
             record("preflight", "\(origin) \(result.localResponse == .originRefused ? "is denied" : "is allowed")")
             return result
-        case .authentication(let access): return authenticate(request, access.pointee, subject.route)
+        case .authentication(let access):
+            if let identity = assumed.identity { return authenticate(as: identity, access.pointee, subject) }
+            guard assumed.assumesValidCredentials else { return refuseAnonymousClient(access.pointee, request, lines) }
+            return authenticate(request, access.pointee, subject.route)
         case .responseSource(let source): return respond(from: source.pointee, subject, lines: lines)
         case .cacheLookup:
             let edits = RouteRequestHeadEdits(plan: plan, variables: variables, consumer: consumer, linesBuffer: buffer)
@@ -293,6 +326,49 @@ struct RequestRoutingExplainer: RequestStepRunner {
 
     private mutating func recordBodyLimit(_ limit: UInt64) {
         record("body size", "Content-Length exceeds the limit of \(limit) bytes")
+    }
+
+    private mutating func authenticate(as identity: AssumedIdentity, _ access: RouteAuthRules, _ subject: Subject)
+        -> StepResult
+    {
+        let auth: [AuthMethod] = subject.route.behavior.auth
+        let verdict: AssumedIdentity.Verdict
+        do throws(AssumedIdentity.Misfit) {
+            verdict = try identity.verdict(
+                of: auth, configuration.authProviders.filter { auth.contains(.provider($0.name)) })
+        } catch {
+            doubt("authentication", error.reason)
+            return .respond(with: .unauthenticated)
+        }
+        switch verdict {
+        case .storedConsumer(let name):
+            let groups: [String] = identity.groups ?? consumers.consumers.entries[name]?.groups ?? []
+            recordAssumption(of: name, groups)
+            return authorize(arena.copy(CompiledAPIConsumer(name, groups: groups, in: arena)), access, subject.request)
+        case .asserted(let asserted):
+            recordAssumption(of: asserted.name, asserted.groups)
+            return authorize(arena.copy(CompiledAPIConsumer(asserted, in: arena)), access, subject.request)
+        case .refused(let provider, let error, let response):
+            record("authentication", "the token is not valid for \(provider): \(error)")
+            return .respond(with: response)
+        }
+    }
+
+    private mutating func recordAssumption(of name: String, _ groups: [String]) {
+        let membership: String = groups.isEmpty ? "no group" : groups.joined(separator: ", ")
+        record("authentication", "assuming valid credentials of \(name), who is in \(membership)")
+    }
+
+    /// A forward-auth server is assumed to respond with 401.
+    private mutating func refuseAnonymousClient(
+        _ access: RouteAuthRules, _ request: SyntheticRequest, _ lines: HeadWriter
+    ) -> StepResult {
+        record("authentication", "the request has no consumer, groups or claims")
+        if access.signIn != nil, CompiledSignIn.isNavigation(request.head, request.bytes, request.fields) {
+            return .respond(with: .redirected(302))
+        }
+        guard let page = access.signInPage(for: parsed) else { return .respond(with: .unauthenticated) }
+        return .redirect(to: page, status: 302, variables, lines: lines)
     }
 
     /// Passwords and JWT signatures are assumed to be valid, because hashing a password is slow and the issuers' keys
@@ -409,10 +485,9 @@ struct RequestRoutingExplainer: RequestStepRunner {
         }
         return source.respond(variables, lines: lines) { files in
             let segments = files.skippedSegments(of: subject.plan)
-            let upstream = configuration.upstreams.first {
-                $0.name == subject.route.upstreams.first && $0.version == .fastcgi
-            }
-            let (decision, status) = files.explain(subject.request, after: segments, fastCGI: upstream?.fastCGI) {
+            let upstream: Upstream? = subject.route.upstreams.first.flatMap { gateway.upstreams[$0] }
+            let fastCGI: FastCGISettings? = upstream?.version == .fastcgi ? upstream?.fastCGI : nil
+            let (decision, status) = files.explain(subject.request, after: segments, fastCGI: fastCGI) {
                 protectedPath($0, segments)
             }
             record("files", decision)
@@ -438,7 +513,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
         if plan.features.contains(.bufferedRequests) {
             if case .length(let count) = request.head.traits.framing, count > plan.maxBufferedBodyBytes {
                 recordBodyLimit(plan.maxBufferedBodyBytes)
-                return document.status = Int(HTTPError.bodyTooLarge.status)
+                return respond(with: .malformedRequest(.bodyTooLarge), on: subject.listener, subject.plan)
             }
             record("buffering", "a request body of up to \(plan.maxBufferedBodyBytes) bytes is read completely first")
         }
@@ -448,13 +523,16 @@ struct RequestRoutingExplainer: RequestStepRunner {
         let backends = usableBackends(upstream)
         document.upstream = upstream
         document.head = head(request, subject.plan, backend: backends.first)
-        document.recordBackends(backends, of: upstream, in: configuration)
+        document.recordBackends(backends, of: upstream, in: gateway)
     }
 
     /// Returns the upstream to which a split assigns the request.
     private mutating func explainSplit(_ split: WeightedSplit, _ request: SyntheticRequest, _ route: Route) -> String {
         let id = split.clientID(client, request.head, of: request.bytes, request.fields)
         let upstream = route.upstreams[Int(split.target(for: id ?? 0))]
+        explanation.split = Explanation.Split(
+            basis: route.splitCookie == nil ? .address : id == nil ? .chance : .cookie,
+            upstreams: route.action.shares?.filter { $0.weight > 0 }.map(\.upstream) ?? [])
         let subject = route.splitCookie.map { "the cookie \($0)" } ?? "\(client)"
         record(
             "split",
@@ -468,11 +546,10 @@ struct RequestRoutingExplainer: RequestStepRunner {
 
     /// Returns the lines of the request head that the backend would receive.
     private func head(_ request: SyntheticRequest, _ plan: UnsafePointer<RoutePlan>, backend: String?) -> [String]? {
-        guard let backend = backend.flatMap({ BackendAddress($0) }) else { return nil }
         let route = RouteRequestHeadEdits(
             plan: plan, variables: variables, consumer: consumer, linesBuffer: buffer, forwardedToken: forwardedToken)
         var (context, trace) = (self.headers.context, self.headers.trace)
-        context.backend = backend.socketAddress
+        context.backend = backend.flatMap { BackendAddress($0) }?.socketAddress
         // Generated IDs are left out, because they differ for each request.
         if case .generated = trace.context { trace.context = .none }
         var generatedID: String?
@@ -494,6 +571,10 @@ extension StepResult {
         case .respond, .next, .suspend, .sendFile: nil
         }
     }
+
+    fileprivate var lines: [UInt8] {
+        if case .respondWithLines(_, let lines) = self { Array(lines) } else { [] }
+    }
 }
 
 extension ExplanationDocument {
@@ -507,18 +588,10 @@ extension ExplanationDocument {
         hostsOfLostCertificates: [String: CertifiedHosts] = [:],
         usableBackends: (String) -> [String]
     ) throws(RequestToExplainError) {
-        if let connection = try Self.ofTCPConnection(request, in: configuration, usableBackends: usableBackends) {
-            self = connection
-            return
-        }
-        let sample = try SyntheticRequest(method: request.method, url: request.url, headers: request.headers)
-        self =
-            RequestRoutingExplainer(
-                sample, from: request.client, in: configuration, APIConsumerDirectory(consumers, reusing: directory),
-                tlsServers: tlsServers, hostsOfLostCertificates: hostsOfLostCertificates,
-                usableBackends: usableBackends
-            )
-            .document
+        let gateway: ExplainedGateway = ExplainedGateway(
+            configuration, consumers: APIConsumerDirectory(consumers, reusing: directory), tlsServers: tlsServers,
+            hostsOfLostCertificates: hostsOfLostCertificates)
+        self = try gateway.explain(request, usableBackends: usableBackends).document
     }
 
     /// Returns the function behind the admin API's explain operations.

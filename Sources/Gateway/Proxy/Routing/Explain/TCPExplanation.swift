@@ -6,7 +6,7 @@ extension ExplanationDocument {
     /// Explains a connection to a listener with `forwardTo`. Returns nil if the URL is an HTTP URL whose port belongs to
     /// no such listener. The URL's host is taken as the TLS server name.
     static func ofTCPConnection(
-        _ request: RequestToExplain, in configuration: GatewayConfiguration, usableBackends: (String) -> [String]
+        _ request: RequestToExplain, in gateway: ExplainedGateway, usableBackends: (String) -> [String]
     ) throws(RequestToExplainError) -> ExplanationDocument? {
         let (url, scheme) = (request.url.lowercased(), "tcp://")
         let isTCP = url.hasPrefix(scheme)
@@ -18,7 +18,9 @@ extension ExplanationDocument {
         }
         var document = ExplanationDocument()
         guard
-            let listener = configuration.listeners.first(where: { $0.accepts(host: address.host, port: address.port) }),
+            let listener = gateway.configuration.listeners.first(where: {
+                $0.accepts(host: address.host, port: address.port)
+            }),
             let forwarding = listener.forwarding
         else {
             document.record("listener", "no listener with forwardTo has port \(address.port)")
@@ -31,7 +33,7 @@ extension ExplanationDocument {
             return document
         }
         document.upstream = upstream
-        document.recordBackends(usableBackends(upstream), of: upstream, in: configuration)
+        document.recordBackends(usableBackends(upstream), of: upstream, in: gateway)
         return document
     }
 
@@ -61,9 +63,9 @@ extension ExplanationDocument {
 
     mutating func record(_ step: String, _ decision: String) { steps.append(Step(step: step, decision: decision)) }
 
-    mutating func recordBackends(_ usable: [String], of name: String, in configuration: GatewayConfiguration) {
+    mutating func recordBackends(_ usable: [String], of name: String, in gateway: ExplainedGateway) {
         backends = usable
-        let algorithm = configuration.upstreams.first { $0.name == name }?.algorithm.rawValue ?? ""
+        let algorithm = gateway.upstreams[name]?.algorithm.rawValue ?? ""
         switch usable.count {
         case 0: record("backend", "no backend of \(name) is available")
         case 1: record("backend", "\(usable[0]) of \(name)")

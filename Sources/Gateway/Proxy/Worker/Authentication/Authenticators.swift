@@ -38,16 +38,6 @@ struct AuthenticationContext {
             ? "the request has no credentials that the route accepts"
             : "the credentials in Authorization are wrong, or the route does not accept their kind"
     }
-
-    /// The sign-in page of the route's auth server, if the client is a browser. Other clients are not redirected,
-    /// because they would mistake that page for the real response.
-    var signInPage: CompiledTemplate? {
-        let method = parsed.head.traits.method
-        guard let page = access.pointee.forwardAuth?.pointee.signInURL, method == .get || method == .head,
-            LocalResponseFormat.negotiate(inHead: parsed.bytes) == .html
-        else { return nil }
-        return page
-    }
 }
 
 /// The decision of one authenticator.

@@ -78,7 +78,7 @@ extension Worker where E: ~Copyable {
                 return runSignIn(signIn, .start, context, request)
             }
             if case .invalidToken = failure { return sendChallenge(context.access.pointee.invalidTokenChallenge) }
-            if let page = context.signInPage {
+            if let page = context.access.pointee.signInPage(for: context.parsed) {
                 return .redirect(to: page, status: 302, request.pointee.variables, lines: scratch.responseLines)
             }
             return sendChallenge(context.access.pointee.challenge)

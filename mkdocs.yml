@@ -92,6 +92,7 @@ nav:
   - Operate:
       - operate/operations.md
       - operate/changes.md
+      - operate/route-tests.md
       - operate/service.md
       - operate/dashboard.md
       - operate/notifications.md

@@ -170,13 +170,26 @@ def fastcgi_responses() -> list[bytes]:
     return [record(6, head[:5], 3) + record(6, head[5:] + b"hi") + end for head in heads for end in ends]
 
 
+def route_tests():
+    requests = ["'http://a.test/old/1?x'", "'http://www.a.test/split'", "'tcp://a.test:5432'",
+                "{url: 'http://a.test/api/1', consumer: 'acme', groups: ['ops'], client: '10.0.0.1'}",
+                "{url: 'http://a.test/api', claims: {sub: 'anna', groups: ['ops'], mail: {a: [1.5, null]}}}",
+                "{url: 'http://a.test/api', consumer: 'sso/anna'}", "{url: 'http://a.test/api', headers: {Accept: 'text/html'}}",
+                "{url: 'https://a.test/cert', certificate: 'OU=ops,DNS:a.test,issuer:CN=CA'}",
+                "{url: 'http://a.test/split', method: 'POST', headers: {Cookie: ['s=1', 't=2'], Origin: 'https://a.test'}}"]
+    expectations = ["route: null, status: 404, upstream: null",
+                    "route: 'a', upstream: ['app', 'beta'], path: '/v2', requestHeaders: {Host: 'a.test'}, responseHeaders: {Server: null}"]
+    return [f"{{cases: [{{name: 'a', request: {request}, expect: {{{expect}}}}}]}}".encode()
+            for request in requests for expect in expectations]
+
+
 def main():
     target, folder = sys.argv[1], pathlib.Path(sys.argv[2])
     folder.mkdir(parents=True, exist_ok=True)
     made = {"proxy-header": INTRODUCTIONS, "dns": ANSWERS, "http2-frontend": STREAMS, "http2-backend": REPLIES,
             "probes": REPLIES + DATABASE_REPLIES, "json5": JSON5, "regex": REGEXES, "state-commands": state_commands(),
             "frames": released("frame"), "migration": released("note", "records", "legacy"),
-            "client-identity": IDENTITIES,
+            "client-identity": IDENTITIES, "route-tests": route_tests(),
             "tunnel-handover": tunnel_handovers(), "guard-messages": guard_messages(),
             "convert": [path.read_bytes() for path in (pathlib.Path(__file__).parents[1] / "Corpus/convert").iterdir()],
             "configuration": [path.read_bytes() for path in (pathlib.Path(__file__).parents[2] / "cluster-configs").rglob("*.json5")],

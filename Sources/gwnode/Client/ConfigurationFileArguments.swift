@@ -18,6 +18,8 @@ struct ConfigurationFileArguments {
         (self.paths, part) = (paths, try arguments.part())
     }
 
+    init(paths: [String]) { (self.paths, part) = (paths, nil) }
+
     init(path: String, part: String?) { (paths, self.part) = ([path], part) }
 
     /// Reads the files and names them. A single file is the main file unless `part` is set. Among several, the main
@@ -44,6 +46,22 @@ struct ConfigurationFileArguments {
             // Only a part's own token cannot read the main file.
             try file.checkReferences(confinements == nil ? .ownEnvironment : confinements?[name])
         }
+        return files
+    }
+
+    /// Reads a whole configuration, which must include the main file.
+    func readWithoutCluster() throws(CommandError) -> [ConfigurationFile] {
+        let expanded: [ExpandedFile] = try paths.map(ExpandedFile.init(reading:))
+        guard let main = expanded.first(where: { Self.isMainFile($0.bytes) }) else {
+            throw CommandError(.failure, "none of these files has listeners; add the main file, such as gateway.json5")
+        }
+        let files: [ConfigurationFile] = try named(expanded)
+        let withReferences: [(ConfigurationFile, ExpandedFile)] = zip(files, expanded).filter { file, text in
+            file.name != PartName.main && text.hasReferences
+        }
+        if withReferences.isEmpty { return files }
+        let confinements: [String: ReferenceConfinement] = ReferenceConfinement.byPart(inMainFile: main.bytes)
+        for (file, text) in withReferences { try text.checkReferences(confinements[file.name]) }
         return files
     }
 

@@ -5,7 +5,7 @@ package enum CommandList {
         RunCommand.self,
         ProxyCommand.self,
         DemoCommand.self, DemoBackendCommand.self,
-        ValidateCommand.self, ConvertCommand.self,
+        ValidateCommand.self, TestCommand.self, ConvertCommand.self,
         StatusCommand.self,
         ConfigShowCommand.self, ConfigApplyCommand.self, ConfigEditCommand.self, ConfigHistoryCommand.self,
         ConfigDiffCommand.self,

@@ -9,6 +9,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case http2Frontend = "http2-frontend"
     case http2Backend = "http2-backend"
     case records, probes, dns, jwt, json5, configuration, regex, convert
+    case routeTests = "route-tests"
     case frames, log, snapshot
     case stateCommands = "state-commands"
     case migration, tunnels
@@ -35,6 +36,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
         case .configuration: fuzzConfiguration(input)
         case .regex: fuzzRegex(input)
         case .convert: fuzzConvert(input)
+        case .routeTests: fuzzRouteTests(input)
         case .frames: fuzzFrames(input)
         case .log: fuzzLog(input)
         case .snapshot: fuzzSnapshot(input)

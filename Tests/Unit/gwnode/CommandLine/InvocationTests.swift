@@ -105,6 +105,8 @@ private let stale = AdminServices.Consistency.stale
         Invocation(
             "demo-backend --listen 127.0.0.1:9001 --name b1", "demo-backend",
             ["listen": SocketAddress("127.0.0.1:9001")!, "name": "b1"]),
+        Invocation(
+            "test a b --file c --junit d", "test", ["paths": ["a", "b"], "gatewayPaths": ["c"], "reportPath": "d"]),
         Invocation("validate a b", "validate", ["paths": ["a", "b"]]),
         Invocation("validate -- --a", "validate", ["paths": ["--a"]]),
         Invocation("status", "status"),

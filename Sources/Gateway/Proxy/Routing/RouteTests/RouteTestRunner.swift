@@ -1,0 +1,34 @@
+import HTTP
+import Model
+import Posix
+
+/// The outcome of one case of `gwnode test`.
+package struct RouteTestResult: Sendable {
+    package let testCase: RouteTestCase
+    /// One sentence for each expectation that is not met. The case has passed if there is none.
+    package let failures: [String]
+    /// Nil if the case has no valid request.
+    package let explanation: ExplanationDocument?
+}
+
+/// Checks cases against one configuration, without a cluster.
+package struct RouteTestRunner {
+    private let gateway: ExplainedGateway
+    private let routeLabels: Set<String>
+
+    package init(_ configuration: GatewayConfiguration) {
+        gateway = ExplainedGateway(configuration)
+        routeLabels = Set(gateway.routes.map(\.label))
+    }
+
+    package func run(_ testCase: RouteTestCase) -> RouteTestResult {
+        let explanation: Explanation
+        do throws(RequestToExplainError) { explanation = try gateway.explainWithoutCluster(testCase.request) } catch {
+            return RouteTestResult(testCase: testCase, failures: [error.description], explanation: nil)
+        }
+        let check: ExpectationCheck = ExpectationCheck(
+            testCase: testCase, explanation: explanation, gateway: gateway, routeLabels: routeLabels)
+        let failures: [String] = explanation.doubt.map { [$0] } ?? testCase.expectations.compactMap(check.failure)
+        return RouteTestResult(testCase: testCase, failures: failures, explanation: explanation.document)
+    }
+}

@@ -248,6 +248,21 @@ def cluster_tables(results: Results) -> dict[str, str]:
         ["the same with 10,000 routes in force", *cells("changes", "many/part")],
         ["the same with one node dead", *cells("changes", "many/degraded")],
     ]
+    route_tasks = {
+        "test": "`gwnode test` with 1,000 cases",
+        "failing": "`gwnode test` if all 1,000 cases fail",
+        "comment": "a dry run that changes only a comment",
+        "upstream": "added by changing a route's upstream",
+        "timeout": "added by changing a route's timeout",
+        "add": "added by a new route",
+        "remove": "added by removing a route",
+        "canary": "added by a canary route",
+        "defaults": "added by a `deny` in `routeDefaults`",
+        "refusal": "added by a refusal that wins over all routes",
+    }
+    routes = [
+        [title, *cells("routes", f"hosts/{name}", f"one/{name}", decimals=0)] for name, title in route_tasks.items()
+    ]
     processes = {
         "cluster/leader": "the leader of three nodes",
         "cluster/follower 1": "a follower",
@@ -263,6 +278,7 @@ def cluster_tables(results: Results) -> dict[str, str]:
     return {
         "limits": table(["event", "% of the limit used", "requests above it, in the worst interval"], limits),
         "changes": table(["change", "ms until all nodes serve it"], changes),
+        "routes": table(["ms with 10,000 routes", "on 500 hosts", "on one host"], routes),
         "idle": table(["without traffic", "% of a processor", "wake-ups per second"], idle),
         "cache": table(["cache", "result"], cache),
     }

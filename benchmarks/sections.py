@@ -47,5 +47,6 @@ SECTIONS = {
     "moves": [Command("failover/delays", 3, 1)],
     "rate-limits": [Command("rate-limits/run", 3, 4)],
     "changes": [Command("changes/run", 20)],
+    "routes": [Command("routes/run", 5)],
     "idle": [Command(f"idle/run {each('only', 'cluster backends keepalived')}", 3, 2)],
 }

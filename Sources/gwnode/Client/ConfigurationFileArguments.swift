@@ -24,18 +24,10 @@ struct ConfigurationFileArguments {
 
     /// Reads the files and names them. A single file is the main file unless `part` is set. Among several, the main
     /// file is the one with listeners, and each other one is the part that is called like the file.
-    ///
-    /// - Parameter approval: Given if the files are to be applied.
-    func read(for client: ClusterAdminClient, approval: ChangeApproval? = nil) throws(CommandError)
-        -> [ConfigurationFile]
-    {
+    func read(for client: ClusterAdminClient) throws(CommandError) -> [ConfigurationFile] {
         let expanded = try paths.map(ExpandedFile.init(reading:))
         let files = try named(expanded)
-        if part == nil {
-            let ownership: FileOwnership = FileOwnership(files, client)
-            try ownership.refuseStrayFiles()
-            if let approval { try ownership.confirm(with: approval) }
-        }
+        if part == nil { try FileOwnership(files).refuseStrayFiles(client) }
         let parts = zip(files.map(\.name), expanded).filter { name, file in name != PartName.main && file.hasReferences
         }
         if parts.isEmpty { return files }

@@ -6,69 +6,58 @@ import Node
 import Posix
 
 /// Keeps a team's file from passing as the main file or as another part, where a command names files after their paths.
-struct FileOwnership {
+/// Commands that only read need this too, because they print what the references of a trusted file expand to.
+package struct FileOwnership {
+    private static let mainFileName: String = "gateway.json5"
+
     private let files: [ConfigurationFile]
-    private let client: ClusterAdminClient
-    /// The given main file, unless it is in force already.
-    private let newMainFile: ConfigurationFile?
-    private let grantedNow: Set<String>
-    private let granted: Set<String>
-    private let directoriesNow: GrantedDirectories
-    private let directories: GrantedDirectories
+    private let workingDirectory: String
 
-    /// The grants in force count too, because a team may have written the given main file. A new cluster has none, and any
-    /// other failure to read them recurs in the command itself.
-    init(_ files: [ConfigurationFile], _ client: ClusterAdminClient) {
-        let inForce: [UInt8] = (try? client.send(.get("/v1/config", [], .stale)))?.body ?? []
-        let given: ConfigurationFile? = files.first {
-            $0.name == PartName.main && !$0.source.utf8.elementsEqual(inForce)
-        }
-        let old: [String: ReferenceConfinement] = ReferenceConfinement.byPart(inMainFile: inForce)
-        let new: [String: ReferenceConfinement] =
-            given.map { ReferenceConfinement.byPart(inMainFile: Array($0.source.utf8)) } ?? old
-        let workingDirectory: String = (try? canonicalPath(".")) ?? ""
+    package init(_ files: [ConfigurationFile], workingDirectory: String = (try? canonicalPath(".")) ?? "") {
         self.files = files
-        self.client = client
-        newMainFile = given
-        grantedNow = Set(old.keys)
-        granted = Set(old.keys).union(new.keys)
-        directoriesNow = GrantedDirectories(old.compactMapValues(\.directory), workingDirectory: workingDirectory)
-        directories = GrantedDirectories(new.compactMapValues(\.directory), workingDirectory: workingDirectory)
+        self.workingDirectory = workingDirectory
     }
 
-    func refuseStrayFiles() throws(CommandError) {
-        if granted.isEmpty { return }
-        if let newMainFile { try directoriesNow.check(newMainFile) }
-        for file in files { try directories.check(file) }
-        try check(of: granted, beyond: directories).refuseStrayFiles(known: Set(try client.parts().parts.map(\.name)))
+    /// A new cluster has no main file, and any other failure to read it recurs in the command itself.
+    func refuseStrayFiles(_ client: ClusterAdminClient) throws(CommandError) {
+        try refuseStrayFiles(mainFileInForce: (try? client.send(.get("/v1/config", [], .stale)))?.body ?? [])
     }
 
-    /// Treats it as a harmful change if the paths leave open who has written a file.
-    func confirm(with approval: ChangeApproval) throws(CommandError) {
-        let advice: String = "give each team a directory of its own in parts[].directory"
+    /// The given main file answers to the grants in force, because a team may have written it. The parts answer to the
+    /// grants that will be in force with them.
+    package func refuseStrayFiles(mainFileInForce: [UInt8]) throws(CommandError) {
+        var grants: [String: ReferenceConfinement] = ReferenceConfinement.byPart(inMainFile: mainFileInForce)
         if let main = files.first(where: { $0.name == PartName.main }) {
-            let name: String = ConfigurationFileArguments.partName(of: main.displayName)
-            guard !grantedNow.contains(name) else {
-                throw CommandError(
-                    .failure,
-                    "\(main.displayName) would replace the main file, but is named after the part \(name); "
-                        + "use --part \(name), or rename it if it is the main file")
-            }
-            if newMainFile != nil, let doubt = check(of: grantedNow, beyond: directoriesNow).doubtAboutMainFile() {
-                try approval.approve(
-                    despite: "\(doubt); if it is yours, apply it alone with --part main, or \(advice)",
-                    as: "Replace the main file")
-            }
+            if !grants.isEmpty { try checkName(ofMain: main) }
+            try checkPlaces(of: [main], under: grants)
+            grants = ReferenceConfinement.byPart(inMainFile: Array(main.source.utf8))
         }
-        let doubt: String? =
-            check(of: granted, beyond: directories).doubtAboutParts()
-            ?? directoriesNow.doubtAboutWorkingDirectory(files, granted: grantedNow) { (try? fileStatus($0)) != nil }
-        if let doubt {
-            try approval.approve(despite: "\(doubt); \(advice)", as: "Apply it")
-        }
+        try checkPlaces(of: files.filter { $0.name != PartName.main }, under: grants)
     }
 
-    private func check(of parts: Set<String>, beyond named: GrantedDirectories) -> TeamDirectoryCheck {
-        TeamDirectoryCheck(files, granted: parts, withDirectory: named.parts)
+    private func checkName(ofMain main: ConfigurationFile) throws(CommandError) {
+        if main.displayName.split(separator: "/").last == Self.mainFileName[...] { return }
+        throw CommandError(
+            .failure,
+            "\(main.displayName) would replace the main file, which has grants; give a part with --part NAME, and the "
+                + "main file with --part main or the name \(Self.mainFileName)")
+    }
+
+    private func checkPlaces(of checked: [ConfigurationFile], under grants: [String: ReferenceConfinement])
+        throws(CommandError)
+    {
+        let directories: GrantedDirectories = GrantedDirectories(
+            grants.compactMapValues(\.directory), workingDirectory: workingDirectory)
+        for file in checked { try directories.check(file) }
+        // A grant without a directory leaves open which of the subdirectories is its team's.
+        guard let unplaced = grants.filter({ $0.value.directory == nil }).keys.min() else { return }
+        for file in checked where grants[file.name] == nil && directories.isInSubdirectory(file, among: files) {
+            let role: String = file.name == PartName.main ? "the main file" : "a part without a grant"
+            throw CommandError(
+                .failure,
+                "\(file.displayName) would be trusted as \(role), but may be in the directory of the part "
+                    + "\(printable(unplaced)); set parts[].directory in every grant, or use the file alone with "
+                    + "--part \(file.name)")
+        }
     }
 }

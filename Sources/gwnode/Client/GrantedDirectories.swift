@@ -4,18 +4,16 @@ import Node
 import Posix
 
 /// The directories that grants name. A file in one of them can only be a part that has this directory.
-package struct GrantedDirectories {
+struct GrantedDirectories {
     private let byPart: [String: String]
     private let workingDirectory: String
 
-    package init(_ byPart: [String: String], workingDirectory: String) {
+    init(_ byPart: [String: String], workingDirectory: String) {
         self.byPart = byPart
         self.workingDirectory = workingDirectory
     }
 
-    var parts: Set<String> { Set(byPart.keys) }
-
-    package func check(_ file: ConfigurationFile) throws(CommandError) {
+    func check(_ file: ConfigurationFile) throws(CommandError) {
         let location: [Substring] = directory(of: file.displayName)
         let own: [Substring]? = byPart[file.name]?.split(separator: "/")
         let advice: String = "if you trust it, use the file alone with --part \(file.name)"
@@ -43,28 +41,14 @@ package struct GrantedDirectories {
         }
     }
 
-    /// Returns why a file might be a team's, if the command runs in a directory that is named after one of `granted` and
-    /// holds that part's file, or is next to the directory of another part.
-    package func doubtAboutWorkingDirectory(
-        _ files: [ConfigurationFile], granted: Set<String>, exists: (String) -> Bool
-    ) -> String? {
-        let components: [Substring] = workingDirectory.split(separator: "/")
-        let names: [Substring] = granted.map { part in byPart[part]?.split(separator: "/").last ?? part[...] }
-        for (depth, team) in components.enumerated() where granted.subtracting(parts).contains(String(team)) {
-            let parent: String = components[..<depth].map { "/\($0)" }.joined()
-            let holdsPart: Bool = files.contains {
-                $0.name == team && directory(of: $0.displayName)[...] == components[...depth]
-            }
-            guard
-                holdsPart || exists("\(parent)/\(team)/\(team).json5")
-                    || names.contains(where: { $0 != team && exists("\(parent)/\($0)") })
-            else { continue }
-            let stray: ConfigurationFile? = files.first {
-                $0.name != team && directory(of: $0.displayName).starts(with: components[...depth])
-            }
-            return stray.map { "\($0.displayName) is in the directory of the part \(team), but outside its grant" }
-        }
-        return nil
+    /// Whether the file's path leads into a directory, either from the working directory or from the one that all the
+    /// files share. A pattern such as `teams/*/*.json5` matches only such paths.
+    func isInSubdirectory(_ file: ConfigurationFile, among files: [ConfigurationFile]) -> Bool {
+        let path: String = file.displayName
+        let descends: Bool = path.split(separator: "/").dropLast().contains { $0 != "." && $0 != ".." }
+        if descends, !path.hasPrefix("/") { return true }
+        let location: [Substring] = directory(of: path)
+        return !files.allSatisfy { directory(of: $0.displayName).starts(with: location) }
     }
 
     /// Links are not resolved, because a team could point one out of its directory.

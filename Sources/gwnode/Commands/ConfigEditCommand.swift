@@ -83,7 +83,7 @@ struct ConfigEditCommand: Command {
     private func apply(_ path: String, to revision: ConfigurationRevision, _ client: ClusterAdminClient)
         throws(CommandError)
     {
-        let file = try ConfigurationFileArguments(path: path, part: part).read(for: client)[0]
+        let file = try ConfigurationFileArguments(path: path, part: part ?? PartName.main).read(for: client)[0]
         let query = client.query(selecting: part) + ["name=\(PercentEncoding.encode(path))"] + options.query
         var options = options
         options.ifRevision = revision

@@ -74,7 +74,8 @@ struct ConfigApplyCommand: Command {
         details: """
             Several files become one revision. The one with listeners is the main file, and each other one is the part \
             that is called like the file. Parts that are not given stay. The nodes first try what is new. The command \
-            prints the effects, and on a terminal it asks before a harmful change.
+            prints the effects, and on a terminal it asks before a harmful change. Once it has grants, the main file \
+            needs the name gateway.json5 or --part main.
 
             Use - as FILE to read standard input. If the file is invalid, all errors are printed and nothing changes. \
             An unchanged file creates no new revision. \(CommandSyntax.environmentDetails) The cluster stores and displays the \
@@ -98,14 +99,14 @@ struct ConfigApplyCommand: Command {
 
     func run() throws(CommandError) {
         let client = try access.makeClient()
-        let files = try input.read(for: client, approval: options.approval)
+        let files = try input.read(for: client)
         let request: AdminClientRequest
         if files.count == 1, !options.prunes {
             let query =
                 client.query(selecting: input.part) + ["name=\(PercentEncoding.encode(files[0].displayName))"]
             request = .put(target("/v1/config", query + options.query), Array(files[0].source.utf8))
         } else {
-            let others = Set(try client.parts().parts.map(\.name)).subtracting(files.map(\.name)).sorted()
+            let others: [String] = try otherParts(than: files, client, .stale)
             if !others.isEmpty {
                 let fate = options.prunes ? "parts to remove" : "other parts, which stay"
                 Terminal.writeNotice("\(fate): \(printable(others.joined(separator: ", ")))")
@@ -154,6 +155,7 @@ struct ConfigDiffCommand: Command {
                 "--from", "N",
                 "Compare with revision N. Default: the one in force if FILE is given, else the previous one."),
             .value("--to", "N", "Show changes up to revision N. Default: the one in force. Not with FILE."),
+            .flag("--prune", "Also show the parts that are not given, which `config apply --prune` removes."),
             .flag("--exit-code", "Exit with 1 if there are differences."), .part, .stale,
         ],
         summary: "Shows what a file would change, or what changed last.",
@@ -170,10 +172,14 @@ struct ConfigDiffCommand: Command {
     private let input: ConfigurationFileArguments
     private let consistency: AdminServices.Consistency
     private let failsIfDifferent: Bool
+    private let prunes: Bool
 
     init(_ arguments: ParsedArguments) throws(UsageError) {
         (from, to) = (try arguments.revision("--from"), try arguments.revision("--to"))
         if to != nil, !arguments.operands.isEmpty { throw UsageError("--to and FILE cannot be used together") }
+        prunes = arguments.has("--prune")
+        if prunes, arguments.operands.isEmpty { throw UsageError("--prune needs the files that would be applied") }
+        for option in ["--part", "--from"] { try arguments.refuse(option, with: "--prune") }
         (access, input) = (try .init(arguments), try .init(arguments.operands, arguments))
         (consistency, failsIfDifferent) = (arguments.consistency, arguments.has("--exit-code"))
     }
@@ -195,23 +201,32 @@ struct ConfigDiffCommand: Command {
 
     /// Prints the diffs between a revision and local files. Returns true if they are identical.
     private func compareFiles(_ client: ClusterAdminClient) throws(CommandError) -> Bool {
+        let files: [ConfigurationFile] = try input.read(for: client)
         var isSame = true
-        for (file, path) in zip(try input.read(for: client), input.paths) {
-            let query = file.name == PartName.main ? [] : ["part=\(PercentEncoding.encode(file.name))"]
-            var (old, label) = ("", "no part \(file.name)")
-            let exists = query.isEmpty ? true : try !client.parts(query, consistency).parts.isEmpty
-            if exists || from != nil {
-                let response = try fetch(client, query, from, consistency)
-                let revision = response.entityTag.map { $0.filter { $0 != "\"" } } ?? "in force"
-                old = String(decoding: response.body, as: UTF8.self)
-                label = "\(query.isEmpty ? "" : "part \(file.name), ")revision \(revision)"
-            }
+        for (file, path) in zip(files, input.paths) {
+            let (old, label): (String, String) = try storedText(of: file.name, client)
             let difference = LineDiff(from: old, to: file.source)
             Terminal.write(
                 DiffFormatter.text(difference.unified(from: label, to: CommandLineFileIO.displayName(of: path))))
             isSame = isSame && difference.isEmpty
         }
-        return isSame
+        let removed: [String] = prunes ? try otherParts(than: files, client, consistency) : []
+        for name in removed {
+            let (old, label): (String, String) = try storedText(of: name, client)
+            Terminal.write(DiffFormatter.text(LineDiff(from: old, to: "").unified(from: label, to: "no part \(name)")))
+        }
+        return isSame && removed.isEmpty
+    }
+
+    /// Returns the text of the main file or of a part, and its label in a diff.
+    private func storedText(of name: String, _ client: ClusterAdminClient) throws(CommandError) -> (String, String) {
+        let query = name == PartName.main ? [] : ["part=\(PercentEncoding.encode(name))"]
+        let exists = query.isEmpty ? true : try !client.parts(query, consistency).parts.isEmpty
+        guard exists || from != nil else { return ("", "no part \(name)") }
+        let response = try fetch(client, query, from, consistency)
+        let revision = response.entityTag.map { $0.filter { $0 != "\"" } } ?? "in force"
+        let label: String = "\(query.isEmpty ? "" : "part \(name), ")revision \(revision)"
+        return (String(decoding: response.body, as: UTF8.self), label)
     }
 }
 
@@ -347,6 +362,13 @@ private func fetch(
     _ consistency: AdminServices.Consistency
 ) throws(CommandError) -> AdminClientResponse {
     try client.send(.get("/v1/config", query + (revision.map { ["revision=\($0)"] } ?? []), consistency))
+}
+
+/// Returns the names of the parts in force that are not among `files`.
+private func otherParts(
+    than files: [ConfigurationFile], _ client: ClusterAdminClient, _ consistency: AdminServices.Consistency
+) throws(CommandError) -> [String] {
+    Set(try client.parts([], consistency).parts.map(\.name)).subtracting(files.map(\.name)).sorted()
 }
 
 private func target(_ path: String, _ query: [String]) -> String {

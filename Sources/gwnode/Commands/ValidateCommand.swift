@@ -92,10 +92,7 @@ package struct ValidateCommand: Command {
             try part.checkReferences(confinements[name])
             files.append(try ConfigurationFileArguments.file(part.bytes, at: part.path, name: name))
         }
-        if name == nil {
-            try TeamDirectoryCheck(files, granted: Set(confinements.keys)).refuseStrayFiles(
-                known: Set(files.map(\.name)))
-        }
+        if name == nil { try FileOwnership(files).refuseStrayFiles(mainFileInForce: []) }
         let notice = "checked without the main file; name it too, or use `gwnode config apply --dry-run`"
         if main == nil { Terminal.writeNotice(notice) }
         let proposal = try proposal(of: files)

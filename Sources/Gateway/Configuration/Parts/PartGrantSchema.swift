@@ -114,7 +114,7 @@ extension Schema where Value == PartGrant {
         return .optional(
             "directory", path, parts: .refused,
             "End of the path of the team's directory. Without `--part`, a file in it can only be a part with this directory. "
-                + "Default: a directory with the part's name."
+                + "Default: any subdirectory may be the team's."
         ).example("\"teams/shop\"")
     }
 

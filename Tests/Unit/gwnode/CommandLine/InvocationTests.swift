@@ -280,6 +280,7 @@ private let stale = AdminServices.Consistency.stale
         ),
         ("completions csh", "no completions for csh; use bash, zsh, fish"),
         ("config rollback first", "REVISION first is not a revision number; see `gwnode config history`"),
+        ("config diff --prune", "--prune needs the files that would be applied"),
         ("config diff f --to 3", "--to and FILE cannot be used together"),
         ("backend drain", "backend drain needs more arguments; usage: gwnode backend drain [UPSTREAM] ADDRESS"),
         ("backend drain app", "app is not an address such as 10.0.0.1:8080 or [fd00::1]:8080"),

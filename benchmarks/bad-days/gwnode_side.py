@@ -112,9 +112,9 @@ class GwnodeSide(Side):
             first.require("certificates", "add", "shop", *self.website.certificate)
         self.file.write_text(json.dumps(gateway_file(self.website)))
         # On a busy machine, an election may interrupt the change.
-        if first.execute("config", "apply", self.file).returncode != 0:
+        if first.execute("config", "apply", "--yes", self.file).returncode != 0:
             self.wait_until_ready()
-            first.require("config", "apply", self.file)
+            first.require("config", "apply", "--yes", self.file)
         self.wait_until_ready()
 
     def set_up(self, machine: Machine, *words: str) -> None:
@@ -177,7 +177,7 @@ class GwnodeSide(Side):
         spawn(self.command(self.machines[0], "config", "apply", str(self.file)), self.website.folder / "change.log")
 
     def drain(self, backend: Backend) -> None:
-        self.machines[0].require("backend", "drain", "app", backend.endpoint, "--wait")
+        self.machines[0].require("backend", "drain", "app", backend.endpoint, "--wait", "--yes")
 
     def readmit(self, backend: Backend) -> None:
         self.machines[0].require("backend", "enable", "app", backend.endpoint)

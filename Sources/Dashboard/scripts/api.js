@@ -87,8 +87,9 @@ async function reviewedChange(description, method, path, json, question) {
     if (isChanging) return;
     isChanging = true;
     const options = { method, json, signal: AbortSignal.timeout(changeTimeoutMs) };
-    // If the review fails, the strict change reports why.
-    const { review } = await requestJSON(`${path}?validate=only`, options).catch(() => ({}));
+    // The node refuses even the dry run of a dangerous change without `confirm`. If the review fails for another
+    // reason, the strict change reports why.
+    const { review } = await requestJSON(`${path}?validate=only&confirm=true`, options).catch(() => ({}));
     isChanging = false;
     const warnings = (review?.harms ?? []).map(harm => `Warning: ${harm}.`);
     const isHarmful = warnings.length > 0;

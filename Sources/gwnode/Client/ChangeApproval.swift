@@ -12,20 +12,18 @@ struct ChangeApproval {
     }
 
     private let confirmingFlag: String?
-    private let isConfirmed: Bool
-    private let isStrict: Bool
+    private let options: ReviewOptions
     private let readsStandardInput: Bool
-    let isDryRun: Bool
 
     /// - Parameter flag: The command's own flag that confirms the harm, as `--yes` does.
     init(_ arguments: ParsedArguments, confirmedBy flag: String? = nil) {
         confirmingFlag = flag
-        (isConfirmed, isDryRun) = (
-            arguments.has("--yes") || flag.map(arguments.has) == true, arguments.has("--dry-run")
-        )
         readsStandardInput = arguments.operands.contains { ["-", "/dev/stdin"].contains($0) }
-        isStrict =
-            arguments.has("--strict") || !["", "0", "false"].contains(environmentVariable("GWNODE_STRICT") ?? "")
+        let isStrictByDefault: Bool = !["", "0", "false"].contains(environmentVariable("GWNODE_STRICT") ?? "")
+        options = ReviewOptions(
+            isStrict: arguments.has("--strict") || isStrictByDefault,
+            isConfirmed: arguments.has("--yes") || flag.map(arguments.has) == true,
+            isDryRun: arguments.has("--dry-run"))
     }
 
     private var refusal: CommandError {
@@ -34,34 +32,49 @@ struct ChangeApproval {
             "nothing was changed, because the change is harmful; add \(confirmingFlag ?? "--yes") if it is intended")
     }
 
-    var refusesHarm: Bool { isStrict && !isConfirmed }
+    var isDryRun: Bool { options.isDryRun }
+    var refusesHarm: Bool { options.refusesHarm }
     private var asks: Bool {
-        !isStrict && !isConfirmed && !isDryRun && (readsStandardInput ? Terminal.showsPrompts : Terminal.canAsk)
+        guard !options.isStrict, !options.isConfirmed, !isDryRun else { return false }
+        return readsStandardInput ? Terminal.showsPrompts : Terminal.canAsk
     }
 
-    /// Judges a change from the cluster's status. Returns false after a dry run.
-    func approve(_ change: ProposedChange, as action: String) throws(CommandError) -> Bool {
+    /// The options under which a change is refused whenever this command would refuse it or ask.
+    private var screening: ReviewOptions {
+        ReviewOptions(isStrict: refusesHarm || asks, isConfirmed: options.isConfirmed, isDryRun: isDryRun)
+    }
+
+    /// Judges a change from the cluster's status. Returns the options for `send(_:approvedWith:_:)`, or nil after a dry
+    /// run.
+    func approve(_ change: ProposedChange, as action: String) throws(CommandError) -> ReviewOptions? {
         var review = ChangeReview(of: change, at: .now())
         if isDryRun, review.effects.isEmpty { throw CommandError(.failure, ChangeReview.unknownSubject) }
         // The command's own output says what it has done.
         if !isDryRun { review.effects = [] }
-        show(review)
-        if !review.harms.isEmpty, refusesHarm || asks { try confirm(action) }
-        if isDryRun { reportDryRun() }
-        return !isDryRun
+        let isRefused: Bool = screening.refuses(review)
+        show(review, isRefused: isRefused && !asks)
+        if isRefused { try confirm(action) }
+        if isDryRun {
+            reportDryRun()
+            return nil
+        }
+        // An answer confirms only the dangers that the question has named.
+        return ReviewOptions(isStrict: refusesHarm, isConfirmed: options.isConfirmed || !review.dangers.isEmpty)
     }
 
     /// Handles a harm that only the command can see.
     func approve(despite harm: String, as action: String) throws(CommandError) {
-        Terminal.writeNotice("warning: \(printable(harm))")
+        Terminal.writeNotice("\(refusesHarm ? "refused" : "warning"): \(printable(harm))")
         if refusesHarm || asks { try confirm(action) }
     }
 
-    /// Sends a change after `approve`. In strict mode the node judges it again, in case another change came first.
-    func sendApproved(_ request: AdminClientRequest, _ client: ClusterAdminClient) throws(CommandError) {
-        let response = try client.send(request.adding(refusesHarm ? ["strict=true"] : []), returnsRefusedReview: true)
+    /// Sends a change after `approve`. Unless it is confirmed, the node judges it again, in case another came first.
+    func send(_ request: AdminClientRequest, approvedWith approved: ReviewOptions, _ client: ClusterAdminClient)
+        throws(CommandError)
+    {
+        let response = try client.send(request.adding(approved.query), returnsRefusedReview: true)
         guard response.status >= 400 else { return }
-        if let review = Self.document(in: response)?.review { show(review) }
+        if let review = Self.document(in: response)?.review { show(review, isRefused: true) }
         throw refusal
     }
 
@@ -70,12 +83,9 @@ struct ChangeApproval {
         -> AdminClientResponse?
     {
         let client: ClusterAdminClient = client.refusingOlderNodes
-        let parameters = [
-            ("strict=true", refusesHarm || asks), ("confirm=true", isConfirmed), ("validate=only", isDryRun),
-        ]
-        var response = try client.send(request.adding(parameters.filter(\.1).map(\.0)), returnsRefusedReview: true)
+        var response = try client.send(request.adding(screening.query), returnsRefusedReview: true)
         let review = Self.document(in: response)?.review
-        if let review { show(review) }
+        if let review { show(review, isRefused: response.status >= 400 && !asks) }
         if response.status >= 400 {
             try confirm(action)
             // The answer holds only for the revision that was reviewed.
@@ -109,13 +119,21 @@ struct ChangeApproval {
         guard Terminal.ask(printable(action)) else { throw CommandError(.failure, "canceled; nothing was changed") }
     }
 
-    private func show(_ review: ChangeReview) {
+    private func show(_ review: ChangeReview, isRefused: Bool) {
         var lines = review.effects
         if isDryRun { lines += review.probes.map { "probe: \($0)" } }
         if !review.skippedNodes.isEmpty { lines.append("not tried on \(review.skippedNodes.joined(separator: ", "))") }
-        lines += (review.harms + review.warnings).map { "warning: \($0)" }
+        let objections: [String] = isRefused ? options.objections(to: review) : []
+        lines += (review.harms.filter { !objections.contains($0) } + review.warnings).map { "warning: \($0)" }
+        lines += objections.map { "refused: \($0)" }
         for line in lines { Terminal.writeNotice(printable(line)) }
     }
 
     private func reportDryRun() { Terminal.write("valid; nothing was changed\n") }
+}
+
+extension ReviewOptions {
+    fileprivate var query: [String] {
+        [("strict=true", isStrict), ("confirm=true", isConfirmed), ("validate=only", isDryRun)].filter(\.1).map(\.0)
+    }
 }

@@ -33,8 +33,8 @@ extension OptionSyntax {
     /// The options that `ChangeApproval` reads.
     static let approval: [OptionSyntax] = confirmation + [flag("--dry-run", "Only show what the change would do.")]
     static let confirmation: [OptionSyntax] = [
-        flag("--yes", "Make a harmful change without asking. Without a terminal, gwnode warns and proceeds."),
-        flag("--strict", "Fail instead of making a harmful change, unless --yes is given. Default: GWNODE_STRICT."),
+        flag("--yes", "Make a harmful change without asking. A script needs this only for a dangerous one."),
+        flag("--strict", "Refuse every harmful change, unless --yes is given. Default: GWNODE_STRICT."),
     ]
     /// The `--yes` of commands that recover a cluster.
     static let proceed = flag("--yes", "Proceed. Without --yes, this is only a dry run.")

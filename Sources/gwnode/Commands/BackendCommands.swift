@@ -121,13 +121,15 @@ struct BackendModeChange {
         let upstreams = if let upstream { [upstream] } else { try upstreamNames(client) }
         let backends = upstreams.map { BackendKey(upstream: $0, address: address) }
         let action = mode == .draining ? "Drain \(address)" : "Disable \(address)"
-        guard try approval.approve(.backendMode(backends, mode, try client.status()), as: action) else { return }
+        guard let approved = try approval.approve(.backendMode(backends, mode, try client.status()), as: action) else {
+            return
+        }
         let stillFails: String = "\(address) still fails health checks; see `gwnode backend list`"
         if mode == .enabled, waits, try !isHealthy(in: upstreams, for: Self.settleTime, within: .seconds(300), client) {
             throw CommandError(.failure, "nothing was changed, because \(stillFails)")
         }
         for name in upstreams {
-            try setMode(in: name, client)
+            try setMode(in: name, approved, client)
             Terminal.write("\(printable(name)) \(address) is \(mode.rawValue)\n")
         }
         if mode == .enabled {
@@ -152,9 +154,11 @@ struct BackendModeChange {
         }
     }
 
-    private func setMode(in name: String, _ client: ClusterAdminClient) throws(CommandError) {
+    private func setMode(in name: String, _ approved: ReviewOptions, _ client: ClusterAdminClient) throws(CommandError)
+    {
         let backend = "\(PercentEncoding.encode(name))/\(PercentEncoding.encode(address.description))"
-        try approval.sendApproved(.put("/v1/backends/\(backend)", json: BackendModeDocument(mode: mode)), client)
+        try approval.send(
+            .put("/v1/backends/\(backend)", json: BackendModeDocument(mode: mode)), approvedWith: approved, client)
     }
 
     private func upstreamNames(_ client: ClusterAdminClient) throws(CommandError) -> [String] {

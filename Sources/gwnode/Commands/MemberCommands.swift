@@ -187,12 +187,15 @@ struct MembersRemoveCommand: Command {
         // The node checks this too, but only after the prompt.
         let refusal = status.quorum ? ClusterAvailability(status).refusal(of: .remove(NodeID(member.id))) : nil
         if let refusal, !isForced { throw CommandError(.failure, printable("\(refusal)")) }
-        guard try approval.approve(.memberRemoval(member, status), as: "Permanently remove \(member.name)") else {
+        guard
+            let approved = try approval.approve(.memberRemoval(member, status), as: "Permanently remove \(member.name)")
+        else {
             return
         }
         let name = "\(printable(member.name)) (\(member.id))"
         let isResponder = (try? client.send(expecting: NodeDocument.self, .get("/v1/node")))?.id == member.id
-        try approval.sendApproved(.delete("/v1/members/\(member.id)" + (isForced ? "?force=true" : "")), client)
+        try approval.send(
+            .delete("/v1/members/\(member.id)" + (isForced ? "?force=true" : "")), approvedWith: approved, client)
         if refusal != nil { return Terminal.write("\(name) will be removed once the others can do without it\n") }
         guard try client.waitForRemoval(of: member.id, isResponder: isResponder, RemovalDelay.limit + .seconds(10))
         else {

@@ -49,16 +49,16 @@ struct NodeDrainCommand: Command {
         let before = try client.status()
         let letsConnectionsRun: Bool = timeout != Nanoseconds.zero
         if letsConnectionsRun { warnIfNotForwarding(member, before) }
-        guard try approval.approve(.drain(member, before), as: "Drain \(name)") else { return }
+        guard let approved = try approval.approve(.drain(member, before), as: "Drain \(name)") else { return }
         let path = "/v1/members/\(member.id)/drain"
-        try approval.sendApproved(.put("\(path)?wait=\(letsConnectionsRun)", []), client)
+        try approval.send(.put("\(path)?wait=\(letsConnectionsRun)", []), approvedWith: approved, client)
         // A drain that stayed would count against the next attempt on every other node.
         func undo() -> Bool { !member.drained && (try? client.send(.delete(path))) != nil }
         let held: [String] = before.virtualAddresses.filter { $0.holder == member.id }.map(\.address)
         var tracker = DrainTracker(of: member, holding: held, waitsForAllAddresses: waits, at: .now())
         if !letsConnectionsRun { tracker.endWaiting(at: .now()) }
         let last = try follow(member, named: name, &tracker, client, undo: undo) { () throws(CommandError) in
-            try approval.sendApproved(.put("\(path)?wait=false", []), client)
+            try approval.send(.put("\(path)?wait=false", []), approvedWith: approved, client)
         }
         report(on: member, named: name, from: before, to: last, expectsCuts: tracker.expectsCuts, client)
         guard approval.refusesHarm else { return }

@@ -54,7 +54,7 @@ class Lab(contextlib.ExitStack):
 
     def apply(self, names: list[str], dns: object) -> None:
         self.write_gateway_file(names, dns)
-        self.cluster.check_output("config", "apply", "gateway.json5", "--config", "gw1.json5", via=[])
+        self.cluster.check_output("config", "apply", "--yes", "gateway.json5", "--config", "gw1.json5", via=[])
 
 
 def survive_leader(binary: str, folder: Path, *, is_authoritative: bool) -> None:

@@ -107,7 +107,7 @@ def run(binary: str, folder: Path) -> None:
         acme["names"] = ["api.test", "gone.test"]
         authority.break_name("gone.test")
         cluster.write_gateway_file(acme, has_http=False)
-        cluster.check_output("config", "apply", "gateway.json5", "--config", "gw1.json5", via=[])
+        cluster.check_output("config", "apply", "--yes", "gateway.json5", "--config", "gw1.json5", via=[])
         cluster.shared("api.test", *NODES)
         check("without port 80 a name is proven by TLS", holds=True)
         problem = wait_for(

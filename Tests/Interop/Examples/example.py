@@ -44,7 +44,7 @@ class Example:
                 for name, value in (secrets or {}).items():
                     (cluster.folder / name).write_text(value)
                     self.change("secrets", "set", name, "--file", name)
-                self.change("config", "apply", "gateway.json5")
+                self.change("config", "apply", "--yes", "gateway.json5")
                 yield
             except Exception as error:
                 error.add_note(f"{cluster.run('status', '--stale')[1]}\n{cluster.log_tails(15)}")

@@ -99,7 +99,7 @@ def websockets(site, browser):
         file = site.folder / "gateway.json5"
         route = f'{{ path: "/new{number}", everyHost: true, respond: {{ body: "new" }} }}'
         file.write_text(file.read_text().replace("routes: [", f"routes: [{route}, "))
-        site.cluster.check_output("config", "apply", file.name)
+        site.cluster.check_output("config", "apply", "--yes", file.name)
         wait_for("the new route", lambda added=f"{url}/new{number}": fetch(added)[2] == b"new")
         expect("the WebSocket outlasts a new gateway file", browser.run(ECHO_TEXT, "still here"), "still here")
         expect("the backend's close code arrives", browser.run(ECHO_TEXT, "close"), [4000, "as requested"])

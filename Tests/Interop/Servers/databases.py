@@ -33,7 +33,7 @@ def gateway_file(port, health):
 
 def apply(cluster, port, **health):
     cluster.write("new.json5", gateway_file(port, {"timeout": "5s"} | health))
-    result = cluster.execute("config", "apply", "new.json5")
+    result = cluster.execute("config", "apply", "--yes", "new.json5")
     check(f"{json.dumps(health)} is applied", holds=result.returncode == 0)
     return result.stdout + result.stderr
 

@@ -57,7 +57,7 @@ def oauth2_proxy(site: Site, tools: Path, folder: Path) -> None:
             site.write({})
             file = folder / "gateway.json5"
             file.write_text("{" + settings + json.dumps(json.loads(file.read_text()))[1:])
-            site.command("config", "apply", "gateway.json5")
+            site.command("config", "apply", "--yes", "gateway.json5")
             site.visit("/oauth2/auth", "Unauthorized")
             target = "/deep/page?a=1&b=2"
             site.browser.open(site.origin + target)

@@ -52,7 +52,7 @@ extension ClusterTests {
                     "name: \"web\",", with: "name: \"web\", \(redirects ? "redirectCertifiedTo: 'secure'," : "")")
                 let path = "\(cluster.directory)/shops.json5"
                 try text.write(toFile: path, atomically: false, encoding: .utf8)
-                return try cluster.runWithRetries(["config", "apply", path])
+                return try cluster.runWithRetries(["config", "apply", "--yes", path])
             }
 
             /// Returns the serial number of the certificate that the site's clients get, or nil if they get none for

@@ -25,7 +25,7 @@ extension ClusterTests {
                 "listeners: [", with: "listeners: [{ name: \"secure\", port: \(ports[3]), tls: \(tls) }, ")
             let file = "\(cluster.directory)/secure.json5"
             try text.write(toFile: file, atomically: false, encoding: .utf8)
-            let (applyStatus, output) = try cluster.runWithRetries(["config", "apply", file])
+            let (applyStatus, output) = try cluster.runWithRetries(["config", "apply", "--yes", file])
             try #require(applyStatus == 0, "\(output)")
             for id in 1...3 {
                 // The thread that logs the revision loads the certificate before it reports a quorum again.

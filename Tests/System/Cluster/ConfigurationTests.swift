@@ -136,6 +136,7 @@ extension TestCluster {
     func apply(text: String, ifRevision: Int? = nil) throws -> (status: Int32, output: String) {
         let path = "\(directory)/next.json5"
         try text.write(toFile: path, atomically: false, encoding: .utf8)
-        return try runWithRetries(["config", "apply", path] + (ifRevision.map { ["--if-revision", "\($0)"] } ?? []))
+        return try runWithRetries(
+            ["config", "apply", "--yes", path] + (ifRevision.map { ["--if-revision", "\($0)"] } ?? []))
     }
 }

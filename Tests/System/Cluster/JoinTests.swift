@@ -160,7 +160,7 @@ extension ClusterTests {
                     "start or remove c first")
             }
             try #require(isRefused, "\(cluster.logs)")
-            try cluster.remove("b", via: "a", options: ["--force"])
+            try cluster.remove("b", via: "a", options: ["--force", "--yes"])
             try cluster.ask("a", ["keys", "put", "color", "red"])
             try cluster.remove("c", via: "a")
             try cluster.waitFor(voters: ["a"], at: "a")

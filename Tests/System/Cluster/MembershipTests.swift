@@ -14,7 +14,7 @@ extension ClusterTests {
         @Test func threeNodesGrowToFiveAndShrinkToThreeOthersUnderWriteLoad() throws {
             let cluster = try TestCluster()
             try cluster.waitUntilCaughtUp()
-            let target = "/v1/backends/random/\(cluster.backends[2].address)"
+            let target = "/v1/backends/random/\(cluster.backends[2].address)?confirm=true"
             let writes = try WriteProbe(cluster.nodes.map(\.admin), target: target)
             try #require(writes.waitForSuccesses(10), "\(cluster.logs())")
 
@@ -45,7 +45,9 @@ extension ClusterTests {
                 (try? BlockingClient.get(admin, "/v1/members"))?.body.contains("unreachable") == true ? true : nil
             }
             try #require(isNoticed == true)
-            for (query, expected) in [("", 409), ("?force=yes", 400), ("?force=true", 202)] {
+            for (query, expected) in [
+                ("", 409), ("?confirm=true", 409), ("?force=yes", 400), ("?force=true&confirm=true", 202),
+            ] {
                 let status = try eventually { () throws -> Int? in
                     var client = try BlockingClient(admin)
                     let status = Int(try client.request("DELETE", "/v1/members/2" + query).status)

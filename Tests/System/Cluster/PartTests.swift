@@ -6,7 +6,7 @@ extension ClusterTests {
     @Suite struct PartTests {
         @Test func aPartWithAGrantReadsNothingOfTheOperators() throws {
             let cluster = try TestCluster(backends: 1)
-            let (main, part) = ("\(cluster.directory)/main.json5", "\(cluster.directory)/teams/shop.json5")
+            let (main, part) = ("\(cluster.directory)/gateway.json5", "\(cluster.directory)/teams/shop.json5")
             try makeDirectories("\(cluster.directory)/teams")
             for name in ["token", "teams/page", "teams/.env"] {
                 try replaceFile("\(cluster.directory)/\(name)", with: Array("text".utf8))
@@ -54,9 +54,17 @@ extension ClusterTests {
                 try cluster.waitUntilAllWorkersRespond(path) { $0.body == body }
             }
             let grant = "parts: [{ name: 'shop', paths: '/shop' }], routes: ["
-            let main = try write("main", cluster.gatewayFile().replacing("routes: [", with: grant))
-            try run("config apply \(main) \(part("shop", "s1")) \(part("blog", "b1"))")
+            let main = try write("gateway", cluster.gatewayFile().replacing("routes: [", with: grant))
+            let files = try [main, part("shop", "s1"), part("blog", "b1")]
+            let unconfirmed = try cluster.runWithRetries(["config", "apply"] + files)
+            #expect(unconfirmed.output.contains("refused: the new part blog has no grant"), "\(unconfirmed)")
+            try run("config apply --yes \(files.joined(separator: " "))")
             try expect("/shop", "s1")
+
+            try run("config diff --exit-code \(main) \(files[1])")
+            try run("config diff --exit-code --prune \(files.joined(separator: " "))")
+            let pruned = try cluster.runWithRetries(["config", "diff", "--exit-code", "--prune", main, files[1]])
+            #expect(pruned.status == 1 && pruned.output.contains("+++ no part blog"), "\(pruned)")
 
             let shop = try part("shop", "s2")
             #expect(try run("config diff --part shop \(shop)").contains("s2"))
@@ -72,14 +80,14 @@ extension ClusterTests {
 
             let outside = try cluster.runWithRetries(["config", "apply", "--part", "shop", part("other", "x")])
             #expect(outside.output.contains("/other is not granted"), "\(outside)")
-            let ungranted = try cluster.runWithRetries(["config", "apply", write("main", cluster.gatewayFile())])
+            let ungranted = try cluster.runWithRetries(["config", "apply", write("gateway", cluster.gatewayFile())])
             #expect(ungranted.output.contains("without its grant"), "\(ungranted)")
             let rolledBack = try cluster.runWithRetries(["config", "rollback", "--part", "main"])
             #expect(rolledBack.output.contains("without its grant"), "\(rolledBack)")
 
             try run("config remove blog")
             try cluster.waitUntilAllWorkersRespond("/blog") { $0.body != "b2" }
-            try run("config rollback")
+            try run("config rollback --yes")
             try expect("/blog", "b2")
         }
     }

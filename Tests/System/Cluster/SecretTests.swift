@@ -192,7 +192,7 @@ extension TestCluster {
               -keyout \(path(name)).key -out \(path(name)).crt
             """
         try #require(try run(["-c", script], program: "/bin/sh").status == 0)
-        try expectSuccess(["certificates", "add", "shop", path("\(name).key"), path("\(name).crt")])
+        try expectSuccess(["certificates", "add", "--yes", "shop", path("\(name).key"), path("\(name).crt")])
     }
 
     fileprivate func waitForCertificate(_ name: String, port: UInt16) throws {

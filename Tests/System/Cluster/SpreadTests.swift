@@ -155,7 +155,7 @@ extension ClusterTests {
             let text = cluster.gatewayFile(comment: line).replacing(original, with: line)
             let path = "\(cluster.directory)/spread.json5"
             try text.write(toFile: path, atomically: false, encoding: .utf8)
-            let applied = try cluster.runWithRetries(["config", "apply", path])
+            let applied = try cluster.runWithRetries(["config", "apply", "--yes", path])
             try #require(applied.status == 0, "\(applied.output)")
         }
 

@@ -37,7 +37,7 @@ extension ClusterTests {
             let text = cluster.gatewayFile().replacing("listeners: [", with: "listeners: [\(listeners.joined())")
                 .replacing("{ path:", with: "{ listeners: \(names), path:")
             try text.write(toFile: "\(folder)/trust.json5", atomically: false, encoding: .utf8)
-            let (status, output) = try cluster.runWithRetries(["config", "apply", "\(folder)/trust.json5"])
+            let (status, output) = try cluster.runWithRetries(["config", "apply", "--yes", "\(folder)/trust.json5"])
             try #require(status == 0, "\(output)")
             try #require(eventually { try? isServed(cluster, ports[0], "") ? true : nil } == true, "\(cluster.logs())")
             return (ports[0], ports[1])

@@ -43,7 +43,7 @@ extension ClusterTests {
             #expect(log.contains("cannot hold virtual addresses; asking node \(other) to lead"), "\(log)")
             #expect(!log.contains("claimed"), "\(log)")
 
-            let drained = try cluster.run(["node", "drain", "gw\(other)"])
+            let drained = try cluster.run(["node", "drain", "--yes", "gw\(other)"])
             #expect(drained.output.contains("leads until another healthy voter can take over"), "\(drained.output)")
         }
 

@@ -13,7 +13,7 @@ extension AdminHandler {
     ) {
         var change = BackendModeChange(backend: backend, mode: mode, author: author, at: .now())
         // The reviews of parallel changes may each have counted on the other's backend.
-        change.sparesLastBackend = options.refusesHarm && mode != .enabled
+        change.sparesLastBackend = !options.isConfirmed && mode != .enabled
         services.setMode(change) { [services] result in
             switch result {
             case .success: respond(.json(ChangedBackendModeDocument(mode: mode)))

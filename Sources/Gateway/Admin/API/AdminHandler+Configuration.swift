@@ -177,7 +177,7 @@ extension AdminHandler {
                 }
             }
             // A review holds only for the revision with which the upload was compared.
-            if expected != nil || planned.isBoundToState || planned.isEdit || options.isStrict {
+            if expected != nil || planned.isBoundToState || planned.isEdit || !options.isConfirmed {
                 upload.expectedRevision = state.revision
             }
             upload.removeUnchangedFiles()

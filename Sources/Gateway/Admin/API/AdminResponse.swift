@@ -73,8 +73,9 @@ package struct AdminResponse: Sendable {
     }
 
     static func refusing(_ review: ChangeReview) -> AdminResponse {
-        .problem(
-            409, "nothing was changed, because \(review.harms.joined(separator: "; "))",
+        let reasons: [String] = review.dangers.isEmpty ? review.harms : review.dangers
+        return .problem(
+            409, "nothing was changed, because \(reasons.joined(separator: "; "))",
             hint: "add confirm=true if that is intended", review: review)
     }
 

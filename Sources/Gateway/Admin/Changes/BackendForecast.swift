@@ -12,12 +12,17 @@ final class BackendForecast {
         return Dictionary(grouping: state.backends.keys.filter(state.isUsable), by: \.upstream)
     }()
 
+    private lazy var essential: Versions<Set<String>> = difference.configurations.map(\.essentialUpstreams)
+
     init(_ difference: ConfigurationDifference, _ findings: [ProbeReport.Finding]) {
         self.difference = difference
         self.findings = Dictionary(grouping: findings) { $0.result.upstream ?? "" }
     }
 
     func serving(_ upstream: String) -> [BackendAddress] { usable[upstream, default: []].map(\.address) }
+
+    /// Whether clients depend on a working backend of the upstream, before the change and after it.
+    func isEssential(_ upstream: String) -> Versions<Bool> { essential.map { $0.contains(upstream) } }
 
     func willServe(_ name: String) -> Bool {
         guard let upstream = difference.upstreams.new[name] else { return false }
@@ -37,6 +42,16 @@ final class BackendForecast {
     private func isEnabled(_ entry: String, in upstream: String) -> Bool {
         guard let address = BackendAddress(entry) else { return true }
         return difference.states.new.mode(of: address, in: upstream) == .enabled
+    }
+}
+
+extension GatewayConfiguration {
+    var usedUpstreams: Set<String> { routedUpstreams.union(neededUpstreams).union(authProviders.flatMap(\.upstreams)) }
+
+    /// The upstreams without whose backends clients fail. The others get no requests, or start a backend on demand.
+    package var essentialUpstreams: Set<String> {
+        let scalingToZero: [String] = upstreams.filter { $0.scaling?.minimum == 0 }.map(\.name)
+        return usedUpstreams.subtracting(zeroWeightUpstreams).subtracting(scalingToZero)
     }
 }
 

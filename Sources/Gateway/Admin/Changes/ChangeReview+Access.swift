@@ -161,14 +161,6 @@ extension ChangeReview {
         }
     }
 
-    /// Where teams have grants, a further file in their directory must not become trusted unnoticed.
-    mutating func judgeNewParts(_ names: [String], _ grants: [PartGrant]) {
-        guard !grants.isEmpty else { return }
-        for name in Set(names).subtracting(grants.map(\.name) + [PartName.main]).sorted() {
-            harms.append("the new part \(name) has no grant, so it can use every host, secret and file")
-        }
-    }
-
     /// An empty list is also how a route drops an inherited one, so only a further one gets a warning.
     mutating func judgeEmptyAllowLists(_ sources: Versions<[String: String]>) {
         for (name, source) in sources.new where source != sources.old[name] {

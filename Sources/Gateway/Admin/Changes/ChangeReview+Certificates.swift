@@ -5,6 +5,9 @@ import State
 import TLS
 
 extension ChangeReview {
+    /// A certificate that was issued a moment ago is not valid yet if the CA's clock is ahead by up to this much.
+    private static let clockToleranceSeconds: Int = 60
+
     mutating func judge(
         storing certificate: CertificateSummary, as name: String, _ state: ClusterState,
         _ configuration: GatewayConfiguration?, at now: WallTime
@@ -49,8 +52,9 @@ extension ChangeReview {
             let hosts = Set(named + routed.map(\.description).filter(current.covers)).sorted()
             let lost = configuration.uncovered(hosts, on: listener, with: certificates.new)
             if !lost.isEmpty {
-                harms.append(
-                    "this leaves \(listing(lost)) without a certificate\(reservation): clients will get a TLS error")
+                report(
+                    "this leaves \(listing(lost)) without a certificate\(reservation): clients will get a TLS error",
+                    isDanger: listener.tls?.settings.certificateDirectory == nil)
             }
             for next in certificates.new
             where !certificates.old.contains(next) && (current.names.isEmpty || hosts.contains(where: next.covers)) {
@@ -66,23 +70,26 @@ extension ChangeReview {
             WallTime(secondsSince1970: new.notBeforeSeconds), WallTime(secondsSince1970: new.notAfterSeconds)
         )
         let soon: Int = min(seconds + Minimum.certificateSeconds, new.notAfterSeconds)
+        let addedIntermediates: [Range<Int>] = certificate.map(\.intermediates).added
         if new.notAfterSeconds <= seconds {
-            harms.append("\(subject) expired on \(end.day): clients will reject it")
-        } else if new.notBeforeSeconds > seconds {
-            harms.append("\(subject) is not valid before \(start): clients will reject it")
+            dangers.append("\(subject) expired on \(end.day): clients will reject it")
+        } else if new.notBeforeSeconds > seconds + Self.clockToleranceSeconds {
+            dangers.append("\(subject) is not valid before \(start): clients will reject it")
         } else if certificate.turnsOff(\.isForServers) {
-            harms.append("\(subject) is not meant for servers: clients will reject it")
+            dangers.append("\(subject) is not meant for servers: clients will reject it")
         } else if new.isSelfSigned, !old.isSelfSigned {
-            harms.append("\(subject) is self-signed: clients will reject it")
+            dangers.append("\(subject) is self-signed: clients will reject it")
         } else if certificate.turnsOff(\.hasAlternativeNames) {
-            harms.append("\(subject) has no subject alternative name: browsers will reject it")
-        } else if certificate.map(\.intermediates).added.contains(where: {
-            !$0.contains(seconds) || $0.upperBound < soon
-        }) {
-            harms.append("an intermediate of \(subject) is not valid now, or expires soon: clients will reject it")
+            dangers.append("\(subject) has no subject alternative name: browsers will reject it")
+        } else if addedIntermediates.contains(where: { !$0.overlaps(seconds...seconds + Self.clockToleranceSeconds) }) {
+            dangers.append("an intermediate of \(subject) is not valid now: clients will reject it")
         } else if certificate.turnsOn(\.intermediates.isEmpty) {
-            harms.append(
+            dangers.append(
                 "the chain of \(subject) lacks an intermediate: clients will reject it unless they trust its issuer")
+        } else if new.notBeforeSeconds > seconds {
+            harms.append("\(subject) is not valid before \(start): clients may reject it until then")
+        } else if addedIntermediates.contains(where: { $0.upperBound < soon }) {
+            harms.append("an intermediate of \(subject) expires soon: clients will then reject it")
         } else if old.authority != new.authority, !old.isSelfSigned {
             harms.append("\(subject) is from another CA: clients that do not trust that one will reject it")
         } else if new.notAfterSeconds < old.notAfterSeconds, new.notAfterSeconds - seconds < Minimum.certificateSeconds

@@ -12,9 +12,7 @@ extension ChangeReview {
         baseRevision = difference.states.old.revision.number
         probes = findings.map(\.text)
         skippedNodes = report.skipped.map { node, reason in "\(node) (\(reason))" }.sorted()
-        for finding in findings where finding.result.upstream == nil && !finding.failedOn.isEmpty {
-            dangers.append(finding.text)
-        }
+        judgeFailedProbes(findings, difference)
         let forecast = BackendForecast(difference, findings)
         let networks = NetworkRuleComparison(near: configurations.new.virtualAddresses)
         judgeAddresses(configurations, forecast)
@@ -59,6 +57,22 @@ extension ChangeReview {
         effects += names.added.map { "adds \(noun) \($0)" } + names.removed.map { "removes \(noun) \($0)" }
     }
 
+    /// Judges the probes of everything but backends. The files of a new site may be deployed after its route.
+    private mutating func judgeFailedProbes(_ findings: [ProbeReport.Finding], _ difference: ConfigurationDifference) {
+        let failures: [ProbeReport.Finding] = findings.filter { $0.result.upstream == nil && !$0.failedOn.isEmpty }
+        if failures.isEmpty { return }
+        let newSites: Set<String> = Set(difference.rootsOfNewSites.map(ProbeResult.subject(ofDirectory:)))
+        for failure in failures { report(failure.text, isDanger: !newSites.contains(failure.result.subject)) }
+    }
+
+    /// Where teams have grants, a further file in their directory must not become trusted unnoticed.
+    private mutating func judgeNewParts(_ names: [String], _ grants: [PartGrant]) {
+        guard !grants.isEmpty else { return }
+        for name in Set(names).subtracting(grants.map(\.name) + [PartName.main]).sorted() {
+            dangers.append("the new part \(name) has no grant, so it can use every host, secret and file")
+        }
+    }
+
     private mutating func judgeAddresses(_ configurations: Versions<GatewayConfiguration>, _ forecast: BackendForecast)
     {
         let addresses = configurations.map { $0.virtualAddresses.map(\.description) }
@@ -68,7 +82,7 @@ extension ChangeReview {
         }
         if case let removed = addresses.removed, !removed.isEmpty {
             let noun = removed.count == 1 ? "address" : "addresses"
-            harms.append(
+            dangers.append(
                 "this removes the virtual \(noun) \(listing(removed)), which virtualAddresses does not list: clients will get no response"
             )
         }
@@ -84,12 +98,23 @@ extension ChangeReview {
             if rule.old != rule.new, rule.new.isExclusive,
                 let unmet = rule.new.needs.first(where: { !forecast.willServe($0) })
             {
-                harms.append("\(address) needs \(unmet), which has no working backend: no node will hold it")
+                dangers.append("\(address) needs \(unmet), which has no working backend: no node will hold it")
             }
             if !rule.old.needs.isEmpty, rule.new.needs.isEmpty {
                 harms.append(
                     "this removes the needs of \(address): it may move to a node without \(listing(rule.old.needs))")
             }
         }
+    }
+}
+
+extension ConfigurationDifference {
+    /// The directories that take no requests from an upstream or from another directory.
+    fileprivate var rootsOfNewSites: Set<String> {
+        let replacing: [String] = routes.compactMap { change in
+            guard let old = change.old, old.files != nil || !old.upstreams.isEmpty else { return nil }
+            return change.new?.files?.root
+        }
+        return Set(configurations.new.fileRoots.keys).subtracting(replacing)
     }
 }

@@ -1,5 +1,6 @@
 import Model
 import Posix
+import Raft
 import State
 
 /// The rules for changes that are not in the gateway file.
@@ -10,9 +11,9 @@ extension ChangeReview {
             upstream.backends.contains(where: { $0.address == address })
         else { return }
         effects.append("sets \(backend) to \(mode.rawValue)")
-        if upstream.zeroWeight == true { return }
+        if upstream.dispensable == true { return }
         if mode != .enabled, upstream.backends.filter(\.isUsable).map(\.address) == [address] {
-            harms.append(
+            dangers.append(
                 "\(upstream.name) has no other active backend: its clients will get \(status.refusal(by: upstream))")
         } else if mode != .enabled, upstream.backends.contains(where: { $0.address == address && $0.selected == true })
         {
@@ -89,18 +90,22 @@ extension ChangeReview {
             "\(other.name) is \(other.alive ? "drained" : "down")"
         }
         let loss = endsQuorum ? "end the quorum" : "leave no node that serves clients"
-        harms.append("switching \(node.name) off would \(loss)" + (absent.isEmpty ? "" : ": \(listing(absent))"))
+        // A repeated drain only changes how long the node waits for its connections.
+        report(
+            "switching \(node.name) off would \(loss)" + (absent.isEmpty ? "" : ": \(listing(absent))"),
+            isDanger: status.quorum && !node.drained)
     }
 
     mutating func judge(removing node: StatusDocument.Node, _ status: StatusDocument) {
         effects.append("removes \(node.name) from the cluster")
-        harms += Self.lostFaultTolerance(without: node, status)
+        let isNeeded: Bool = status.quorum && ClusterAvailability(status).refusal(of: .remove(NodeID(node.id))) != nil
+        for harm in Self.lostFaultTolerance(without: node, status) { report(harm, isDanger: isNeeded) }
         if node.alive, let owned = node.ownedConnectionsText {
             harms.append(
                 "\(owned); the removal cuts them after 10 s, and `gwnode node drain \(node.name)` does not")
         }
         let stranded = status.virtualAddresses.filter { $0.needs != nil && $0.readyNodes == [node.id] }
-        harms += stranded.prefix(3).map {
+        dangers += stranded.prefix(3).map {
             "no other node meets the needs of \($0.address): its clients will not be served"
         }
     }

@@ -11,7 +11,7 @@ extension ChangeReview {
         let names = configurations.map { $0.upstreams.map(\.name) }
         describe("upstream", names)
         let next = configurations.new
-        let used = next.routedUpstreams.union(next.neededUpstreams).union(next.authProviders.flatMap(\.upstreams))
+        let used: Set<String> = next.usedUpstreams
         for upstream in difference.changedUpstreams {
             if let old = difference.upstreams.old[upstream.name] {
                 describe(Versions(old, upstream))
@@ -22,12 +22,12 @@ extension ChangeReview {
             }
             judgeSelection(of: upstream, among: next.upstreams, states)
             let findings = forecast.findings[upstream.name] ?? []
-            harms += findings.filter { $0.result.failure == ProbeResult.loopFailure }.map(\.text)
+            dangers += findings.filter { $0.result.failure == ProbeResult.loopFailure }.map(\.text)
             // Standbys are expected to fail a check for the primary.
             let hasStandbys = upstream.algorithm == .failover || next.neededUpstreams.contains(upstream.name)
             if hasStandbys, forecast.willServe(upstream.name) { continue }
             let failures = findings.filter { !$0.failedOn.isEmpty }.map(\.text)
-            let unreported = failures.filter { !harms.contains($0) }
+            let unreported = failures.filter { !harms.contains($0) && !dangers.contains($0) }
             warnings += unreported
         }
     }
@@ -60,8 +60,10 @@ extension ChangeReview {
         if serving.isEmpty { return }
         let failed = forecast.findings[name, default: []].filter(\.passedOn.isEmpty)
         guard forecast.willServe(name) else {
-            harms.append("this leaves \(name) without a working backend: its clients will not be served")
-            return harms += failed.map(\.text)
+            let isEssential: Versions<Bool> = forecast.isEssential(name)
+            let outage: String = "this leaves \(name) without a working backend: its clients will not be served"
+            for harm in [outage] + failed.map(\.text) { report(harm, isDanger: isEssential.old && isEssential.new) }
+            return
         }
         let entries = upstream.map(\.entries)
         if forecast.findings[name] == nil, !entries.old.isEmpty, !entries.new.isEmpty, entries.removed == entries.old {
@@ -166,7 +168,9 @@ extension ChangeReview {
     ) {
         guard names.old.isEmpty || names.old.contains(where: { !forecast.serving($0).isEmpty }) else { return }
         for name in names.added where !forecast.willServe(name) {
-            harms.append("this sends \(subject) to \(name), which has no working backend")
+            report(
+                "this sends \(subject) to \(name), which has no working backend",
+                isDanger: forecast.isEssential(name).new)
         }
         // Modes belong to the name of an upstream, and its selection passes on only if it is removed.
         let states = difference.states

@@ -59,6 +59,10 @@ package struct ChangeReview: Codable, Equatable, Sendable {
         }
     }
 
+    mutating func report(_ harm: String, isDanger: Bool) {
+        if isDanger { dangers.append(harm) } else { harms.append(harm) }
+    }
+
     private static func shortened(_ lines: [String]) -> [String] {
         var seen: Set<String> = []
         let distinct = lines.filter { seen.insert($0).inserted }
@@ -96,9 +100,13 @@ package struct ReviewOptions: Equatable, Sendable {
 
     package var refusesHarm: Bool { isStrict && !isConfirmed }
 
-    package func refuses(_ review: ChangeReview) -> Bool {
-        !isConfirmed && !(isStrict ? review.harms : review.dangers).isEmpty
+    /// Returns the harms for which the change is refused.
+    package func objections(to review: ChangeReview) -> [String] {
+        if isConfirmed { return [] }
+        return isStrict ? review.harms : review.dangers
     }
+
+    package func refuses(_ review: ChangeReview) -> Bool { !objections(to: review).isEmpty }
 }
 
 /// Returns the first few items, for use in a sentence.

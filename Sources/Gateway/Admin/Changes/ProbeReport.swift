@@ -6,11 +6,14 @@ package struct ProbeResult: Codable, Equatable, Sendable {
     /// The upstream, if `subject` is one of its backends.
     package var upstream: String?
     package var failure: String?
-    package var isIrreversible = false
+    /// Only 0.4.0 reads this, and it refuses a result without it.
+    package var isIrreversible: Bool? = false
 
     /// Only the node whose address it is can tell, so other nodes pass such a backend.
     package static let loopFailure: String = "it is the gateway itself"
     private static let maxFailureBytes = 400
+
+    package static func subject(ofDirectory root: String) -> String { "directory \(root)" }
 
     package init(_ subject: String, of upstream: String? = nil, failure: String?) {
         self.subject = subject

@@ -97,6 +97,7 @@ package struct ClusterStatusInputs: Sendable {
     package func documentWithoutProblems() -> StatusDocument {
         let routed = configuration?.routedUpstreams ?? []
         let zeroWeight: Set<String> = configuration?.zeroWeightUpstreams ?? []
+        let essential: Set<String> = configuration?.essentialUpstreams ?? []
         let reports = aliveReports
         let locality = state.backendLocality
         let isAnycast = configuration?.isAnycast == true
@@ -111,6 +112,7 @@ package struct ClusterStatusInputs: Sendable {
                     backends: upstream.backends.map { describe($0, of: upstream, reports, locality) },
                     queue: queue(of: upstream), scaling: scalingDocument(of: upstream),
                     routed: routed.contains(upstream.name), zeroWeight: zeroWeight.contains(upstream.name) ? true : nil,
+                    dispensable: essential.contains(upstream.name) ? nil : true,
                     names: dnsNameDocuments(of: upstream),
                     kubernetes: kubernetesDocuments(of: upstream),
                     sourceAddress: upstream.sourceAddress == .node ? nil : upstream.sourceAddress.rawValue)

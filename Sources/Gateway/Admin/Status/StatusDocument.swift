@@ -174,6 +174,9 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var routed: Bool
         /// True if only splits use this upstream, all with the weight 0. Absent otherwise.
         package var zeroWeight: Bool?
+        /// True if no client needs a backend of this upstream, because it gets no requests or scales to zero. Absent
+        /// otherwise.
+        package var dispensable: Bool?
         /// The DNS names among the upstream's backends. Absent if there are none.
         package var names: [Name]?
         /// The Kubernetes Services among the upstream's backends. Absent if there are none.

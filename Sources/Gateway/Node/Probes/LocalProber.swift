@@ -29,7 +29,7 @@ struct LocalProber: Sendable {
             {
                 failure = "unlike \(former.root), it has no index file"
             }
-            results.append(ProbeResult("directory \(root)", failure: failure))
+            results.append(ProbeResult(ProbeResult.subject(ofDirectory: root), failure: failure))
         }
         return results + addresses.finish()
     }

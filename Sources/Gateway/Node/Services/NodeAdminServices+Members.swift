@@ -40,7 +40,7 @@ extension NodeAdminServices {
         let reliesOnOthers: Bool =
             switch change.request {
             case .remove, .demote: true
-            case .drain, .drainWithoutTimeout: options.refusesHarm
+            case .drain, .drainWithoutTimeout: !options.isConfirmed
             case .add, .promote, .undrain: false
             }
         let precondition = current.map { view in CommandPrecondition(membersOf: view.state) }

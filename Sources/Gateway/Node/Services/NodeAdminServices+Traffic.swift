@@ -10,9 +10,9 @@ import State
 extension NodeAdminServices {
     func setMode(_ change: BackendModeChange, _ completion: @escaping AdminCompletion<Void>) {
         var change: BackendModeChange = change
-        let isIdle: Bool =
-            context.dataPlane.configuration?.zeroWeightUpstreams.contains(change.backend.upstream) == true
-        if isIdle { change.sparesLastBackend = false }
+        let isDispensable: Bool =
+            context.dataPlane.configuration?.essentialUpstreams.contains(change.backend.upstream) == false
+        if isDispensable { change.sparesLastBackend = false }
         commit(.setBackendMode(change), completion)
     }
 

@@ -79,7 +79,7 @@ def check_primary(cluster):
     promote(cluster, 1)
     cluster.wait_for_status(0)
     check_upgrade(cluster, "primary")
-    cluster.check_output("node", "drain", "gw1")
+    cluster.check_output("node", "drain", "--yes", "gw1")
     promote(cluster, 1)
     cluster.wait_for_status(0)
     check_upgrade(cluster, "drained primary")
@@ -90,11 +90,11 @@ def check_primary(cluster):
 
 def check_missing_program(cluster):
     cluster.write("rare.json5", gateway_file("rare"))
-    result = cluster.execute("config", "apply", "rare.json5", via=[1])
+    result = cluster.execute("config", "apply", "--yes", "rare.json5", via=[1])
     check("apply names a peer without the program", holds="gw2 has no program" in result.stdout + result.stderr)
     wait_for_problem(cluster, "gw2, gw3: cannot run the check program rare")
     wait_for("its release", lambda: VIP not in addresses_of("gw2"))
-    cluster.check_output("config", "apply", "gateway.json5")
+    cluster.check_output("config", "apply", "--yes", "gateway.json5")
 
 
 def check_killed_node(cluster):

@@ -38,7 +38,7 @@ def gateway_file(machine, addresses, listeners=()):
 
 
 def apply(machine, addresses, listeners=()):
-    machine.require("config", "apply", gateway_file(machine, addresses, listeners))
+    machine.require("config", "apply", "--yes", gateway_file(machine, addresses, listeners))
 
 
 def wait_for_problem(machine, text):
@@ -219,7 +219,7 @@ def check_listeners(machine, _):
     machine.own_settings = f'listen: {{ data: "{machine.address}:10000" }},\n'
     found(machine)
     large = {"name": "data", "port": "10000-11399", "forwardTo": CLIENT}
-    result = machine.execute("config", "apply", gateway_file(machine, ["10.78.0.101"], [large]))
+    result = machine.execute("config", "apply", "--yes", gateway_file(machine, ["10.78.0.101"], [large]))
     check("a range beyond the limit of sockets gets a warning", holds="at most 4096" in result.stderr)
     wait_for_problem(machine, "at most 4096 sockets")
     wait_for("port 80", lambda: ask(VIP, 80) == "up")

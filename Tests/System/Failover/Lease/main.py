@@ -84,7 +84,7 @@ def a_follower_without_large_packets_reports_no_outage(cluster):
     small_mtu = links.firewall(f"gw{follower}", "input", "ip length > 1400")
     routes = [{"path": "/", "respond": {"body": "hello" * 2000}}]
     cluster.write("large.json5", GATEWAY | {"routes": routes})
-    cluster.check_output("config", "apply", str(cluster.folder / "large.json5"), via=[leader])
+    cluster.check_output("config", "apply", "--yes", str(cluster.folder / "large.json5"), via=[leader])
     cause = "receives small packets but not large ones"
     wait_for("the cause in the follower's status", lambda: cause in cluster.run("status", via=[follower])[1])
     # Each of these waits in vain for a linearizable read, so they span more than one such connection.

@@ -40,7 +40,8 @@ def check_effect(service, result):
 
 def apply(service):
     generation = next(service.counter)
-    if result := attempt(service, "config", "apply", service.write_gateway_file(generation, holds=service.holds)):
+    file = service.write_gateway_file(generation, holds=service.holds)
+    if result := attempt(service, "config", "apply", "--yes", file):
         service.acknowledged = generation
         check_effect(service, result)
 
@@ -49,7 +50,7 @@ def roll_back(service):
     apply(service)
     earlier = service.acknowledged
     apply(service)
-    attempt(service, "config", "rollback")
+    attempt(service, "config", "rollback", "--yes")
     service.acknowledged = earlier
     if (served := ask(VIP, "/generation")[1]) != str(earlier):
         service.fail(f"after the rollback, clients get generation {served}, not {earlier}")
@@ -116,7 +117,7 @@ def drain(service):
     if len(gateways := voting_gateways(service)) < 2:
         return False
     name = service.dice.choice(gateways).name
-    attempt(service, "node", "drain", name)
+    attempt(service, "node", "drain", "--yes", name)
     return attempt(service, "node", "undrain", name)
 
 

@@ -51,7 +51,7 @@ def cause(event, n, cluster):  # noqa: C901, PLR0911
             cluster.order(1, "leader", "transfer")
             return nothing
         case Event.DRAIN:
-            cluster.order(n, "node", "drain", f"gw{n}", "--timeout", "0s")
+            cluster.order(n, "node", "drain", "--yes", f"gw{n}", "--timeout", "0s")
             return lambda: cluster.order(n, "node", "undrain", f"gw{n}")
         case Event.STOP:
             send_signal(signal.SIGTERM, gateway)

@@ -185,7 +185,7 @@ class Scenarios:
             self.planned_move(),
             self.mix.excuses.during(Cause.DRAIN_OR_STOP) if "--timeout" in options else contextlib.nullcontext(),
         ):
-            self.say(self.cluster.check_output("node", "drain", f"gw{n}", *options))
+            self.say(self.cluster.check_output("node", "drain", "--yes", f"gw{n}", *options))
         self.cluster.crash(n)
         time.sleep(1)
         self.cluster.reboot(n)

@@ -22,7 +22,7 @@ struct PlannedMoveTests {
             try load.waitForSuccesses()
             switch move {
             case .transfer: try cluster.transfer(from: oldHolder)
-            case .drain: try cluster.runWithRetries(["node", "drain", "gw\(oldHolder)"], at: oldHolder)
+            case .drain: try cluster.runWithRetries(["node", "drain", "--yes", "gw\(oldHolder)"], at: oldHolder)
             case .terminate: cluster.signal(SIGTERM, oldHolder)
             }
             _ = try cluster.waitForHolder(otherThan: oldHolder)

@@ -73,7 +73,7 @@ struct SpreadTests {
             switch move {
             case .drain:
                 // Both borrowers return their addresses at the same time.
-                let commands = try borrowers.map { try cluster.spawn(["node", "drain", "gw\($0)"], at: $0) }
+                let commands = try borrowers.map { try cluster.spawn(["node", "drain", "--yes", "gw\($0)"], at: $0) }
                 for command in commands { #expect(command.wait() == .exited(status: 0)) }
             case .terminate: cluster.signal(SIGTERM, borrowers[0])
             case .transfer: try cluster.transfer(from: leader)

@@ -99,7 +99,7 @@ def maintenance(lab):
     """Each change of routes can reset the connections that are open at that moment, of which each client has one."""
     leader = lab.wait_for_leader()
     with Clients(timeout=5) as clients:
-        lab.check_output("node", "drain", f"gw{leader}")
+        lab.check_output("node", "drain", "--yes", f"gw{leader}")
         wait_for_routes(lab, without(lab, leader))
         lab.check_output("node", "undrain", f"gw{leader}")
         wait_for_routes(lab, lab.nodes)

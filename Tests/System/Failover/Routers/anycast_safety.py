@@ -19,7 +19,7 @@ ROUTED = {"provider": "routed", "requireBGP": False, "convergenceTime": "3s"}
 
 def apply(lab, gateway):
     lab.write("next.json5", gateway)
-    wait_for("a change of the configuration", lambda: lab.run("config", "apply", "next.json5")[0] == 0)
+    wait_for("a change of the configuration", lambda: lab.run("config", "apply", "--yes", "next.json5")[0] == 0)
 
 
 def wait_for_announcers(lab, what, nodes):
@@ -36,7 +36,7 @@ def drain(lab):
     def is_served_after_withdrawal():
         lab.run("node", "undrain", "gw3")
         wait_for("gw3's return", lambda: 3 in lab.announcers(ADDRESSES[0]))
-        is_drained = lab.run("node", "drain", "gw3")[0] == 0
+        is_drained = lab.run("node", "drain", "--yes", "gw3")[0] == 0
         held = on("gw3", "ip address show dev lo")
         return is_drained and not any(address in held for address in ADDRESSES) and is_served()
 

@@ -52,7 +52,7 @@ def change_times(lab, rounds):
         for version in range(1, rounds + 1):
             lab.write("next.json5", gateway(version))
             start = time.monotonic()
-            lab.check_output("config", "apply", "next.json5", via=[lab.count])
+            lab.check_output("config", "apply", "--yes", "next.json5", via=[lab.count])
             for connection in connections:
                 while time.monotonic() < start + 10:
                     connection.request("GET", "/")

@@ -101,12 +101,12 @@ def seconds_left(cluster: Cluster, node: int) -> int:
 def a_drain_lets_streams_run_until_its_timeout(cluster: Cluster, backend: socket.socket) -> None:
     with open_stream(cluster, backend) as (holder, client, server):
         admins = ",".join(map(cluster.admin, cluster.nodes))
-        command = [cluster.binary, "node", "drain", f"gw{holder}", "--admin", admins]
+        command = [cluster.binary, "node", "drain", "--yes", f"gw{holder}", "--admin", admins]
         drain = spawn(command, cluster.folder / "drain.log")
         wait_for("most of an hour for the stream", lambda: seconds_left(cluster, holder) > 3000)
         server.sendall(b"x")
         check("the stream continues, and the drain waits", holds=client.recv(1) == b"x" and drain.poll() is None)
-        report = cluster.check_output("node", "drain", f"gw{holder}", "--timeout", "100ms")
+        report = cluster.check_output("node", "drain", "--yes", f"gw{holder}", "--timeout", "100ms")
         check("--timeout cuts it, and says so", holds="cut 1 request" in report)
         check("the first drain returns too", holds=drain.wait(TIMEOUT) == 0)
     cluster.check_output("node", "undrain", f"gw{holder}")

@@ -76,7 +76,7 @@ def certificates_hang(cluster, share):
     trouble = share.hung()
     wait_for_mention(cluster, "does not respond")
     cluster.write("gateway.json5", gateway | {"routes": [{"path": "/new", "respond": {"status": 200}}]})
-    cluster.check_output("config", "apply", "gateway.json5")
+    cluster.check_output("config", "apply", "--yes", "gateway.json5")
     check("a change takes effect while certificates hang", holds=is_served("/new") and not is_served())
     check("the loaded certificate stays in use", holds=presents(pem))
     check("hung files do not take a thread each", holds=thread_count(cluster) < threads + 20)

@@ -39,7 +39,7 @@ class Site:
         # The drill requests this path, which the mix's backend does not know.
         gateway["routes"].append({"path": "/", "pathType": "exact", "respond": {"status": 200}})
         first.write("gateway.json5", json.dumps(gateway).replace(str(self.mix.folder), "/etc/gwnode"))
-        first.run("""gwnode config apply gateway.json5
+        first.run("""gwnode config apply gateway.json5 --yes
             gwnode consumers add alice; echo value | gwnode secrets set kept""")
         for node in self.nodes:
             self.wait_until_healthy()

@@ -50,7 +50,7 @@ class History:
         """Adds a route and a key, with the command line of each program in turn."""
         name, program = f"turn/{len(self.keys)}", next(self.command_lines)
         self.cluster.write("next.json5", gateway_file({"path": f"/{name}", "upstream": "app"}))
-        self.cluster.check_output("config", "apply", "next.json5", via=[1], binary=program)
+        self.cluster.check_output("config", "apply", "--yes", "next.json5", via=[1], binary=program)
         self.cluster.check_output("keys", "put", name, name, via=[1], binary=program)
         self.keys.append(name)
         self.wait_until_equal()
@@ -68,7 +68,7 @@ class History:
         """gw2 runs this program."""
 
         def names_members() -> bool:
-            result = self.cluster.execute("config", "apply", "newest.json5", via=[2], binary=self.new)
+            result = self.cluster.execute("config", "apply", "--yes", "newest.json5", via=[2], binary=self.new)
             if result.returncode == 0:
                 raise CheckError(f"a key of the newest level is accepted beside {members}")
             return "sendPHPSources" in result.stderr and tuple(re.findall(r"(gw\d) \(", result.stderr)) == members
@@ -86,7 +86,7 @@ class History:
         cluster.wait_for_leader()
         self.change()
         check("the upgrade alone keeps the way back", holds=cluster.level() == RELEASED_LEVEL)
-        result = cluster.execute("config", "apply", "newest.json5", via=[1], binary=self.new)
+        result = cluster.execute("config", "apply", "--yes", "newest.json5", via=[1], binary=self.new)
         output = result.stdout + result.stderr
         check(
             f"with gw3 down, the key is applied and ends the way back: {output}",
@@ -124,7 +124,7 @@ def in_place(cluster: Nodes, new: str, old: str) -> None:
     history = History(cluster, new, old)
     cluster.write("next.json5", gateway_file(timeouts={"keepAlive": "0s"}))
     # The level rises only once the reports of all nodes have arrived.
-    wait_for("a key of the released level", lambda: cluster.run("config", "apply", "next.json5")[0] == 0)
+    wait_for("a key of the released level", lambda: cluster.run("config", "apply", "--yes", "next.json5")[0] == 0)
     check(f"the cluster starts at level {RELEASED_LEVEL}", holds=cluster.level() == RELEASED_LEVEL)
     with load():
         history.go_there_and_back(cluster.hand_over_to)

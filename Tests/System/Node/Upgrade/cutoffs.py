@@ -79,7 +79,7 @@ async def cutoffs(cluster):
     await expect_close(db, "the first process closes the WebSocket to the former primary")
     check("other upstreams keep their WebSockets", holds=await echoes(delayed))
     for upstream in ("app", "delayed"):
-        await cluster.command("backend", "disable", upstream, primary)
+        await cluster.command("backend", "disable", upstream, primary, "--yes")
     await expect_close(delayed, "closeConnectionsAfter applies in the first process")
     check("without it, the WebSocket stays open", holds=await echoes(app))
     app[1].close()

@@ -117,7 +117,7 @@ class Testbed:
 
     async def apply(self, **settings):
         self.write_gateway_file("next.json5", **settings)
-        await self.command("config", "apply", "next.json5")
+        await self.command("config", "apply", "--yes", "next.json5")
 
     async def command(self, *arguments):
         return await asyncio.to_thread(self.cluster.check_output, *arguments, via=[await self.leader()])

@@ -56,7 +56,7 @@ CALLS = [
     ("getUpstream", "/v1/upstreams/app", None, {}, 200),
     ("getUpstream", "/v1/upstreams/aqp", None, {}, 404),
     ("listBackends", "/v1/backends", None, {}, 200),
-    ("setBackendMode", "/v1/backends/app/127.0.0.1:1", {"mode": "draining"}, {}, 200),
+    ("setBackendMode", "/v1/backends/app/127.0.0.1:1?confirm=true", {"mode": "draining"}, {}, 200),
     ("setBackendMode", "/v1/backends/app/127.0.0.1:1", {"mode": "enabled"}, {}, 200),
     ("setBackendMode", "/v1/backends/app/127.0.0.1:1", {"mode": "asleep"}, {}, 400),
     ("setBackendMode", "/v1/backends/app/127.0.0.1:9", {"mode": "enabled"}, {}, 404),

@@ -72,7 +72,7 @@ class Site:
         settings["listeners"][1]["tls"]["certificates"].append("partners")
         settings["listeners"].append({"name": "database", "port": self.tcp, "forwardTo": "app"})
         self.cluster.write("gateway.json5", settings)
-        self.command("config", "apply", "gateway.json5", "--message", MARKUP)
+        self.command("config", "apply", "--yes", "gateway.json5", "--message", MARKUP)
 
     def address(self, node: int) -> str:
         return f"http://127.0.0.1:{self.cluster.admin_ports[node]}"

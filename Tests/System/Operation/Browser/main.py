@@ -59,7 +59,7 @@ def check_many_routes(page: Dashboard, site: Site) -> None:
         {"host": f"shop{number}.example.org", "path": "/cart", "upstream": "app"} for number in range(MANY_ROUTES)
     ]
     site.cluster.write("many.json5", {"routes": routes})
-    site.command("config", "apply", "--part", "many", "many.json5")
+    site.command("config", "apply", "--yes", "--part", "many", "many.json5")
     start = time.monotonic()
     page.go("routes")
     page.sees(".pager", f"1.50 of {MANY_ROUTES + 6:,}")
@@ -75,7 +75,7 @@ def check_many_routes(page: Dashboard, site: Site) -> None:
     page.wait(lambda: page.rows("Routes")[0].startswith("api "), "the busiest route does not come first")
     take_screenshots(page, "many-routes")
     site.cluster.write("many.json5", {"routes": routes[:2]})
-    site.command("config", "apply", "--part", "many", "many.json5")
+    site.command("config", "apply", "--yes", "--part", "many", "many.json5")
     page.wait(lambda: len(page.rows("Routes")) == 8, "the list does not follow the configuration")
 
 

@@ -95,7 +95,7 @@ class Site:
 
     def apply(self, settings: dict[str, Any]) -> None:
         self.write(settings)
-        self.command("config", "apply", "gateway.json5")
+        self.command("config", "apply", "--yes", "gateway.json5")
 
     def shows(self, target: str, text: str) -> bool:
         location, body = self.browser.run("return [location.href, document.body.innerText]")

@@ -82,7 +82,7 @@ def confirmation_and_rollback(operator, backend):
         operator.apply(empty, answer="n"),
     ]
     check("strict mode and a no fail", holds=[result.returncode for result in refused] == [1, 1, 1])
-    check("they name the harm", holds="warning: this removes host shop.test" in refused[0].stderr)
+    check("they name the harm", holds="refused: this removes host shop.test" in refused[0].stderr)
     check("they change nothing", holds=operator.text() == before)
     for options, answer in [("", None), ("--strict --yes", None), ("", "y")]:
         revision = json.loads(operator.run("config history --format json").stdout)["revisions"][0]["revision"]
@@ -116,8 +116,8 @@ def certificates(operator, port, closed):
     loop = {"path": "/", "upstream": f"127.0.0.1:{closed}", "rewrite": {"replacePrefix": "/a"}}
     listeners = [*operator.gateway["listeners"], listener, web]
     operator.previews({"listeners": listeners, "routes": [loop]}, "it is the gateway itself")
-    replace = "certificates add shop blog.test.pem --strict"
-    wait_for("another site's certificate is harmful", lambda: operator.run(f"{replace} --dry-run").returncode == 1)
+    replace = "certificates add shop blog.test.pem"
+    wait_for("another site's certificate is refused", lambda: operator.run(f"{replace} --dry-run").returncode == 1)
     operator.run(f"{replace} --yes")
     check("--yes replaces it", holds="blog.test" in operator.run("certificates list").stdout)
 
@@ -140,16 +140,16 @@ def worse_certificates(operator):
     make_certificate(folder, "client", name, issuer=middle, extensions=["extendedKeyUsage=clientAuth"])
     make_certificate(folder, "bare", subject="/CN=shop.test", issuer=middle)
     make_certificate(folder, "short", name, issuer=middle, days=2)
-    operator.run("certificates add shop good.crt middle.crt good.key")
+    operator.run("certificates add shop good.crt middle.crt good.key --yes")
     for leaf, issuer, harm in [
-        ("client", "middle", "not meant for servers"),
-        ("bare", "middle", "no subject alternative name"),
-        ("short", "middle", "before the present one"),
-        ("good", "expiring", "expires soon"),
-        ("good", "rekeyed", "lacks an intermediate"),
+        ("client", "middle", "refused: .* not meant for servers"),
+        ("bare", "middle", "refused: .* no subject alternative name"),
+        ("short", "middle", "warning: .* before the present one"),
+        ("good", "expiring", "warning: .* expires soon"),
+        ("good", "rekeyed", "refused: .* lacks an intermediate"),
     ]:
         line = f"certificates add shop {leaf}.crt {issuer}.crt {leaf}.key --dry-run"
-        wait_for(f"a review says {harm}", lambda line=line, harm=harm: harm in operator.run(line).stderr)
+        wait_for(f"a review says {harm}", lambda line=line, harm=harm: re.search(harm, operator.run(line).stderr))
 
 
 def an_intermediate_limits_the_expiry(operator):
@@ -168,17 +168,22 @@ def the_idle_side_of_a_split_can_be_emptied(operator):
         backends = {"blue": f"127.0.0.1:{blue.getsockname()[1]}", "green": f"127.0.0.1:{green.getsockname()[1]}"}
         split = [{"upstream": "blue", "weight": 100}, {"upstream": "green", "weight": 0}]
         upstreams = [{"name": name, "backends": [address]} for name, address in backends.items()]
-        operator.apply({"routes": [{"path": "/", "split": split}], "upstreams": upstreams})
+        operator.apply({"routes": [{"path": "/", "split": split}], "upstreams": upstreams}, "--yes")
         wait_for("healthy backends", lambda: operator.run("backend list").stdout.split().count("up") == len(backends))
-        codes = {name: operator.run(f"backend drain {backends[name]} --strict").returncode for name in backends}
-        check(f"strict mode drains only the idle side: {codes}", holds=codes == {"blue": 1, "green": 0})
+        codes = {name: operator.run(f"backend drain {backends[name]}").returncode for name in backends}
+        check(f"a script drains only the idle side: {codes}", holds=codes == {"blue": 1, "green": 0})
+        for options, answer in [("--yes", None), ("", "y")]:
+            result = operator.run(f"backend drain {backends['blue']} {options}", answer=answer)
+            check("a confirmation drains the last backend", holds="is draining" in result.stdout)
+            operator.run(f"backend enable {backends['blue']}")
 
 
 def with_a_dead_node(operator, closed):
     operator.cluster.kill(3)
     operator.previews({"routes": [{"path": "/", "upstream": closed}]}, "not tried on gw3 (unreachable)")
-    drain = "node drain gw2 --strict --dry-run"
-    wait_for("a drain is harmful", lambda: "end the quorum: gw3 is down" in operator.run(drain).stderr)
+    drain = "node drain gw2 --dry-run"
+    refusal = "refused: switching gw2 off would end the quorum: gw3 is down"
+    wait_for("a drain is refused", lambda: refusal in operator.run(drain).stderr)
     force = ["force-new-cluster", "--config", "gw3.json5"]
     wait_for("a recovery is refused", lambda: "has a quorum" in operator.cluster.execute(*force, via=[]).stderr)
 

@@ -39,7 +39,7 @@ def change_other_part(cluster: Cluster, node: int, text: str) -> None:
 def start_slow_apply(cluster: Cluster, backend: socket.socket, header: str = "plain") -> HTTPConnection:
     route = {"host": "slow.test", "path": "/", "upstream": "slow", "requestHeaders": {"set": {"X-Key": header}}}
     upstream = {"name": "slow", "backends": [f"127.0.0.1:{backend.getsockname()[1]}"], "health": {"type": "http"}}
-    connection = send(cluster, 1, "PUT", "config?part=slow", {"routes": [route], "upstreams": [upstream]})
+    connection = send(cluster, 1, "PUT", "config?part=slow&confirm=true", {"routes": [route], "upstreams": [upstream]})
     check("the probe starts", holds=backend in select.select([backend, connection.sock], [], [], TIMEOUT)[0])
     return connection
 
@@ -72,9 +72,9 @@ def overtaken_apply(cluster: Cluster, backend: socket.socket) -> None:
 
 
 def parallel_drains(cluster: Cluster) -> None:
-    drains = [send(cluster, node, "PUT", f"members/{node}/drain?strict=true") for node in cluster.nodes]
+    drains = [send(cluster, node, "PUT", f"members/{node}/drain") for node in cluster.nodes]
     statuses = [status_of(drain) for drain in drains]
-    check("at most one strict drain is accepted", holds=statuses.count(HTTPStatus.ACCEPTED) <= 1)
+    check("at most one drain is accepted", holds=statuses.count(HTTPStatus.ACCEPTED) <= 1)
     for node in cluster.nodes:
         change(cluster, 1, "DELETE", f"members/{node}/drain")
 

@@ -70,7 +70,8 @@ class Reader:
             edited = edits.apply(content, machine.run("gwnode config show 2>/dev/null") + "\n")
             write(machine, GATEWAY_FILE, with_test_authority(edited))
             if "not applied" not in step.notes:
-                self.check(machine, step, f"VISUAL='cp {GATEWAY_FILE}' gwnode config edit")
+                # A reader has a terminal, and answers its question with yes.
+                self.check(machine, step, f"VISUAL='cp {GATEWAY_FILE}' gwnode config edit --yes")
         elif step.file == NODE_FILE:
             write(machine, NODE_FILE, edits.apply(content, machine.run(f"cat {NODE_FILE}") + "\n"))
         else:

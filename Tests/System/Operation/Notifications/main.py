@@ -98,7 +98,7 @@ class Site:
 
     def apply(self, **changes: object) -> None:
         self.cluster.write("gateway.json5", self.gateway | changes)
-        self.cluster.check_output("config", "apply", "gateway.json5")
+        self.cluster.check_output("config", "apply", "--yes", "gateway.json5")
 
     def upgrade(self, node: int) -> None:
         self.cluster.check_output("upgrade", via=[node])
@@ -257,7 +257,7 @@ def planned_work(site: Site) -> None:
     for node in cluster.nodes:
         cluster.restart(node)
         cluster.wait_for_status(0)
-    cluster.check_output("node", "drain", "gw3")
+    cluster.check_output("node", "drain", "--yes", "gw3")
     cluster.stop(3)
     statuses = on(None, f"curl -s --rate 10/s -o /dev/null -w %{{http_code}}, {site.url}/[1-250]")
     check("clients get the maintenance page", holds=statuses == "503," * 250)

@@ -90,7 +90,7 @@ class Node:
 
     def apply(self, cases):
         self.write_gateway_file(cases)
-        self.cluster.check_output("config", "apply", "gateway.json5")
+        self.cluster.check_output("config", "apply", "--yes", "gateway.json5")
         self.wait_for_version()
 
     def wait_for_version(self):

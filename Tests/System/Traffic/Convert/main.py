@@ -83,7 +83,9 @@ def apply(cluster, conversion):
     environment = f"cd {cluster.folder}; export PATH={SERVER}/bin:$PATH GWNODE_ADMIN={cluster.admin(1)}"
     for command in conversion["commands"]:
         if not command.startswith(("gwnode init", "gwnode join")):
-            run("bash", "-eo", "pipefail", "-c", f"{environment}; {command}", text=PASSWORD)
+            # The user has a terminal, and agrees that the file replaces an unrelated one.
+            confirmed = command.replace("gwnode config apply", "gwnode config apply --yes")
+            run("bash", "-eo", "pipefail", "-c", f"{environment}; {confirmed}", text=PASSWORD)
 
 
 def normalized(request):

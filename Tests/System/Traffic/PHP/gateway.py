@@ -70,7 +70,7 @@ class Gateway:
 
     def apply_file(self, keys):
         self.cluster.write("new.json5", {"listeners": self.listeners} | keys)
-        self.cluster.check_output("config", "apply", "new.json5")
+        self.cluster.check_output("config", "apply", "--yes", "new.json5")
 
     def send(self, *arguments, **options):
         return send(self.port, *arguments, **options)

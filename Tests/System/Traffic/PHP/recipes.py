@@ -36,7 +36,7 @@ def apply_example(gateway, page, heading, backend=None):
         page, heading, {"/srv": gateway.root.parent, "unix:/run/php/php-fpm.sock": socket, "127.0.0.1:3000": backend}
     )
     (gateway.folder / "example.json5").write_text(f"{{ listeners: [{{ name: 'web', port: {gateway.port} }}],\n{keys}}}")
-    gateway.cluster.check_output("config", "apply", "example.json5")
+    gateway.cluster.check_output("config", "apply", "--yes", "example.json5")
     host = re.search(r'host: "(.*?)"', keys)[1]
     return lambda target, method="GET": gateway.send(target, method, [("Host", host)])
 

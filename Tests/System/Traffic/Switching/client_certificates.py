@@ -199,7 +199,7 @@ def check_changed_listeners(gateway, user):
         extra = [local | {"name": name, "port": port} for name, port in zip(names, ports, strict=True)]
         routes = [ROUTE | {"listeners": [names[0]]}]
         gateway.cluster.write("new.json5", {"listeners": listeners + extra, "routes": routes})
-        gateway.cluster.check_output("config", "apply", "new.json5")
+        gateway.cluster.check_output("config", "apply", "--yes", "new.json5")
 
     apply("a", "b")
     plain = socket.create_connection(("127.0.0.1", ports[0]), timeout=60)
@@ -218,7 +218,7 @@ def check_passthrough(gateway):
     listeners = [front if listener["name"] == "tunnel" else listener for listener in gateway.listeners()]
     for host, expected in ((PUBLIC, [421, 421]), ("*", [200, 421]), (ADMIN, [200, 200])):
         gateway.cluster.write("new.json5", {"listeners": listeners, "routes": [ROUTE | {"host": host}]})
-        gateway.cluster.check_output("config", "apply", "new.json5")
+        gateway.cluster.check_output("config", "apply", "--yes", "new.json5")
         actual = [gateway.status("tls", "/", flag, "-H", f"Host: {ADMIN}") for flag in ("--http1.1", "--http2")]
         check(f"with a route for {host}, a host that is passed through gives {expected}", holds=actual == expected)
 

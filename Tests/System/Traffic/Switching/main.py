@@ -94,7 +94,7 @@ class Gateway:
     def apply(self, *routes):
         routes = [route if "respond" in route else {"upstream": self.backend} | route for route in routes]
         self.cluster.write("new.json5", {"listeners": self.listeners(), "routes": routes})
-        self.cluster.check_output("config", "apply", "new.json5")
+        self.cluster.check_output("config", "apply", "--yes", "new.json5")
 
     def curl(self, listener, path, *options, host="app.test", identity=None):
         port, scheme = self.ports[listener], "https" if listener == "tls" else "http"

@@ -22,6 +22,23 @@ import gwnode
         #expect(harms(.drain(status.nodes[2], status)) == [])
     }
 
+    @Test func onlyWhatEndsTheQuorumOrTheServiceIsADanger() throws {
+        func isDanger(_ change: ProposedChange) -> Bool { !ChangeReview(of: change, at: .now()).dangers.isEmpty }
+        var status = try SampleStatus.healthy()
+        #expect(!isDanger(.memberRemoval(status.nodes[1], status)))
+        status.nodes[2].alive = false
+        #expect(isDanger(.memberRemoval(status.nodes[1], status)) && isDanger(.drain(status.nodes[1], status)))
+        #expect(!isDanger(.memberRemoval(status.nodes[2], status)))
+        status.nodes[1].drained = true
+        #expect(!isDanger(.drain(status.nodes[1], status)))
+
+        let first = BackendKey(upstream: "app", address: BackendAddress(status.upstreams[0].backends[0].address)!)
+        status.upstreams[0].backends[1].mode = "disabled"
+        #expect(isDanger(.backendMode([first], .draining, status)))
+        status.upstreams[0].dispensable = true
+        #expect(!isDanger(.backendMode([first], .draining, status)))
+    }
+
     @Test func warnsOnlyAboutLastUsableBackend() throws {
         var status = try SampleStatus.healthy()
         let (first, second) = (status.upstreams[0].backends[0].address, status.upstreams[0].backends[1].address)

@@ -80,9 +80,12 @@ extension OpenAPIOperation.Parameter {
     static let validate = query(
         "validate", "Review the change without making it.", ["type": "string", "enum": ["only"]])
     static let strict = query(
-        "strict", "Refuse a harmful change with 409.", ["type": "string", "enum": ["true", "false"]])
+        "strict", "Refuse every harmful change with 409, not only a dangerous one.",
+        ["type": "string", "enum": ["true", "false"]])
     static let confirm = query(
-        "confirm", "Make the change even if it is harmful.", ["type": "string", "enum": ["true", "false"]])
+        "confirm",
+        "Make the change even if it is harmful. Without this, a dangerous change gets 409, also with validate=only.",
+        ["type": "string", "enum": ["true", "false"]])
     static let message = query("message", "A description of the change, for the history.", ["type": "string"])
     static let upstream = path(
         "upstream", "The name of an upstream, or PART/NAME for one that a part defines.",

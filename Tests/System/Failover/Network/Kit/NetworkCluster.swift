@@ -174,13 +174,13 @@ final class NetworkCluster {
         let text = gatewayFile(hasNumberedBackend: false)
             .replacing(#"{ name: "web", port: 8080 }"#, with: listeners)
         try write("ports.json5", text)
-        try runWithRetries(["config", "apply", "\(directory)/ports.json5"], at: node)
+        try runWithRetries(["config", "apply", "--yes", "\(directory)/ports.json5"], at: node)
     }
 
     /// Starts applying a configuration that spans several packets.
     func startLargeChange(at node: Int) throws -> ChildProcess {
         try write("large.json5", "// \(String(repeating: "x", count: 8000))\n" + gatewayFile(hasNumberedBackend: false))
-        return try spawn(["config", "apply", "\(directory)/large.json5"], at: node)
+        return try spawn(["config", "apply", "--yes", "\(directory)/large.json5"], at: node)
     }
 
     /// Returns the output of `gwnode status --format json --stale` on the node's machine, or nil if the command cannot

@@ -38,8 +38,8 @@ package struct AssembledConfiguration: Sendable {
         /// A hash of each host, path and set of conditions that a route matches.
         fileprivate let matches: Set<Int>
         fileprivate let everyHostAreas: [(area: RouteArea, isExact: Bool)]
-        /// The paths of a part with a grant, each with the label of its route.
-        fileprivate let confinedPaths: [(area: RouteArea, path: String, label: String)]
+        /// The paths of a part, each with the index of its route.
+        fileprivate let partPaths: [(area: RouteArea, path: String, route: Int)]
 
         fileprivate init(_ source: String, _ loaded: LoadedConfiguration<GatewayConfiguration>, _ scope: PartScope?) {
             self.source = source
@@ -47,8 +47,8 @@ package struct AssembledConfiguration: Sendable {
             self.scope = scope
             matches = Set(loaded.value.routes.flatMap(\.matchHashes))
             everyHostAreas = loaded.value.routes.flatMap(\.everyHostAreas)
-            confinedPaths = loaded.value.routes.filter(\.isConfined).flatMap { route in
-                route.paths.map { path in (RouteArea(.any, path), path, route.label) }
+            partPaths = (scope == nil ? [] : loaded.value.routes).enumerated().flatMap { index, route in
+                route.paths.map { path in (RouteArea(.any, path), path, index) }
             }
         }
 
@@ -162,12 +162,13 @@ package struct AssembledConfiguration: Sendable {
     }
 
     private func routes(of name: String, displacedBy owner: String) -> [DisplacedRoute] {
-        guard let reserved = self[owner]?.everyHostAreas, let part = parts[name] else { return [] }
-        return part.confinedPaths.compactMap { own, path, label in
-            guard reserved.contains(where: { area, isExact in isExact ? area == own : area.contains(own) }) else {
-                return nil
-            }
-            return DisplacedRoute(part: name, label: label, path: path, owner: owner)
+        guard name != owner, let reserved = self[owner]?.everyHostAreas, let part = parts[name] else { return [] }
+        let routes: [Route] = part.loaded.value.routes
+        return part.partPaths.compactMap { own, path, index in
+            guard reserved.contains(where: { area, isExact in isExact ? area == own : area.contains(own) }),
+                owner == PartName.main || !routes[index].everyHost
+            else { return nil }
+            return DisplacedRoute(part: name, label: routes[index].label, path: path, owner: owner)
         }
     }
 
@@ -234,7 +235,7 @@ private struct PartScopes: Sendable {
 }
 
 extension Route {
-    /// The paths that the route keeps from parts with a grant, whatever else a request says.
+    /// The paths that the route keeps from other parts, whatever else a request says.
     fileprivate var everyHostAreas: [(area: RouteArea, isExact: Bool)] {
         guard everyHost, match == .all, listeners.isEmpty else { return [] }
         let isExact = pathType == .exact

@@ -1,4 +1,4 @@
-/// A route of a part with a grant, all of whose requests for a path go to a route with `everyHost`.
+/// A route of a part, all of whose requests for a path go to a route with `everyHost`.
 package struct DisplacedRoute: Hashable, Sendable, CustomStringConvertible {
     package static let hint: String = "use another path, or have that route list its hosts"
 

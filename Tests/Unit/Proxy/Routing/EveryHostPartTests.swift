@@ -25,17 +25,32 @@ import Testing
         arguments: [
             ("path: '/a'", true), ("path: '/a/b'", true), ("path: '/', priority: 1", true), ("path: '/'", false),
             ("path: '/a', priority: -1", false), ("path: '/a', match: { methods: ['PUT'] }", false),
-        ], ["shop.test", "*"])
-    func aPartWithAGrantOverridesOnlyFallbacks(route: (keys: String, wins: Bool), host: String) throws {
-        let files = try assemble(route.keys, host: host)
+        ], [("shop.test", "shop"), ("*", "shop"), ("shop.test", "trusted"), ("*", "trusted")])
+    func aPartOverridesOnlyFallbacks(route: (keys: String, wins: Bool), part: (host: String, name: String)) throws {
+        let files = try assemble(route.keys, host: part.host, part: part.name)
         #expect(try match("/a/b", in: files)?.route == (route.wins ? 0 : 2))
-        for name in ["main", "shop"] {
+        for name in ["main", part.name] {
             #expect(files.overlapWarnings(of: name).contains { $0.contains("everyHost") } == route.wins)
         }
     }
 
-    @Test func aPartWithoutAGrantIsTrusted() throws {
-        #expect(try match("/a/b", in: assemble("path: '/a'", part: "trusted"))?.route == 2)
+    @Test(arguments: [("/a/b", "p"), ("/a/own", "own"), ("/a/main", "main"), ("/a/q", "q"), ("/a/every/p", "every")])
+    func aPartKeepsItsRequestsOnlyFromOtherParts(path: String, winner: String) throws {
+        let routes = [
+            "main": ["main": "host: 'shop.test', path: '/a/main'", "every": "everyHost: true, path: '/a/every'"],
+            "p": [
+                "p": "everyHost: true, path: '/a'", "own": "host: 'shop.test', path: '/a/own'",
+                "deep": "everyHost: true, path: '/a/every/p'",
+            ],
+            "q": ["q": "everyHost: true, path: '/a/q'"], "r": ["r": "host: 'shop.test', path: '/a/b'"],
+        ]
+        var sources = routes.mapValues {
+            "{ routes: [\($0.map { "{ name: '\($0)', \($1), respond: {} }," }.joined())] }"
+        }
+        sources["main"] = "{ listeners: [{ name: 'web', port: 80 }], " + sources["main"]!.dropFirst()
+        let files = try AssembledConfiguration(ConfigurationFile.stored(sources))
+        #expect(try match(path, in: files).map { files.merged.routes[$0.route].name } == winner)
+        #expect(files.displacedRoutes.map(\.label) == ["p/deep", "r/r"])
     }
 
     @Test func anOverriddenRouteStillProtectsThePartsBackends() throws {
@@ -45,7 +60,7 @@ import Testing
     @Test(
         arguments: [
             ("upstream: 'app'", true), ("upstream: 'app', auth: ['key']", false), ("upstream: '10.0.0.2:80'", true),
-            ("respond: {}", false),
+            ("respond: {}", false), ("files: { root: '/srv' }", true),
         ], ["/a/b", "/a/B"])
     func aDisplacedRouteStillProtectsItsPath(route: (keys: String, isRefused: Bool), path: String) throws {
         let main = """

@@ -24,7 +24,6 @@ import Testing
                 for _ in 0..<8 {
                     var route = route(path(["a", "b", "{p}"]), in: part)
                     route.hosts = [hosts[Int(random.below(5))]]
-                    route.everyHost = route.hosts == [.any] && random.below(2) == 0
                     route.pathType = random.below(4) == 0 ? .exact : .prefix
                     split.append(route)
                 }

@@ -83,9 +83,12 @@ package struct Route: Hashable, Sendable {
         }
     }
 
+    /// Whether the route passes requests to backends or files, and does not only answer them itself.
+    package var servesContent: Bool { !upstreams.isEmpty || files != nil }
+
     package var upstreamsAndMirror: [String] { upstreams + (behavior.mirror.map { [$0.upstream] } ?? []) }
 
-    /// Whether a route with `everyHost` keeps its requests from parts with a grant. It does unless it is a mere fallback,
+    /// Whether a route with `everyHost` keeps its requests from other parts. It does unless it is a mere fallback,
     /// which loses even to a host's route for `/`.
     package static func reservesRequests(priority: Int, coversAllPaths: Bool) -> Bool {
         priority > 0 || priority == 0 && !coversAllPaths

@@ -183,8 +183,6 @@ private struct AccessRuleCheck {
 }
 
 extension Route {
-    fileprivate var servesContent: Bool { !upstreams.isEmpty || files != nil }
-
     /// Whether any client can meet the route's conditions by sending something that is no secret.
     fileprivate var isSelectedByClients: Bool {
         let tests: [RouteMatchConditions.ValueTest] = (match.headers + match.query + match.cookies).map(\.test)

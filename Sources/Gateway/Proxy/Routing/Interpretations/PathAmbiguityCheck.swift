@@ -22,15 +22,14 @@ struct PathAmbiguityCheck {
         var requirements: UnsafePointer<RouteAccessRequirements>
         /// The path transformations that the route's backends may apply, according to its `pathReadings`.
         var transformations: BackendPathInterpretation
-        /// The `pathReadings` of a route with `everyHost`, which a part with a grant cannot turn off.
+        /// The `pathReadings` of a route with `everyHost`, which a part cannot turn off.
         var imposedTransformations: BackendPathInterpretation
         var scripts: UnsafePointer<FrontControllerNames>
         /// Equal for routes that pass a path unchanged to the same application, and nil for all others.
         var application: Int?
-        /// See `Route.isConfined`.
-        var isConfined: Bool
+        var isOfPart: Bool
         var proxiesForPart: Bool
-        var proxiesForEveryHost: Bool
+        var servesForEveryHost: Bool
         var scriptPlaces: UnsafeBufferPointer<ScriptPlace> = UnsafeBufferPointer(start: nil, count: 0)
     }
 
@@ -77,7 +76,7 @@ struct PathAmbiguityCheck {
     /// - Parameter matched: The index of the route plan that the gateway itself matches the request to.
     @inline(__always)
     func conflict(of request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, with matched: Int32) -> Conflict? {
-        if accessByPlan[Int(matched)].proxiesForEveryHost,
+        if accessByPlan[Int(matched)].servesForEveryHost,
             let displaced = displacedRoute(of: request, fields, in: matchers[0], by: accessByPlan[Int(matched)])
         {
             return Conflict(interpretation: [], planIndex: displaced, path: request.path)
@@ -128,7 +127,7 @@ struct PathAmbiguityCheck {
     ) -> Int32? {
         guard let planIndex = matcher.planIndex(of: request, fields, isServedByPart: true) else { return nil }
         let loser: RouteAccess = accessByPlan[Int(planIndex)]
-        guard loser.isConfined else { return nil }
+        guard loser.isOfPart else { return nil }
         return winner.requirements.pointee.implies(loser.requirements.pointee, ignoringRateLimits: true)
             ? nil : planIndex
     }
@@ -184,14 +183,14 @@ struct PathAmbiguityCheck {
                 let name = scripts?.firstName(in: UnsafeRawBufferPointer(path))
                 let count = scripts?.remove(from: path, withDirectory: reading == 1) ?? path.count
                 request.path = UnsafeRawBufferPointer(rebasing: path[..<count])
-                if matched.proxiesForEveryHost,
+                if matched.servesForEveryHost,
                     let displaced = displacedRoute(of: request, fields, in: matcher, by: matched)
                 {
                     return Conflict(interpretation: interpretation, planIndex: displaced, path: request.path)
                 }
                 guard
                     let planIndex = matcher.planIndex(
-                        of: request, fields, isServedByPart: matched.isConfined && turnedOff.isEmpty,
+                        of: request, fields, isServedByPart: matched.isOfPart && turnedOff.isEmpty,
                         preferring: isStricter),
                     isStricter(planIndex), turnedOff.isSubset(of: accessByPlan[Int(planIndex)].imposedTransformations)
                 else { continue }

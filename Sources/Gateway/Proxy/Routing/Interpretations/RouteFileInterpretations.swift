@@ -36,8 +36,8 @@ struct RouteFileInterpretations {
                 transformations: route.upstreams.isEmpty && route.files == nil ? [] : readings,
                 imposedTransformations: route.everyHost ? readings : [],
                 scripts: FrontControllerNames.compile(route, in: arena), application: route.applicationID,
-                isConfined: route.isConfined, proxiesForPart: route.isConfined && !route.upstreams.isEmpty,
-                proxiesForEveryHost: route.everyHost && !route.upstreams.isEmpty)
+                isOfPart: route.part != nil, proxiesForPart: route.part != nil && !route.upstreams.isEmpty,
+                servesForEveryHost: route.everyHost && route.servesContent)
             for path in route.paths {
                 access.scriptPlaces = ScriptPlace.compile(route, path: path, in: arena)
                 accessByPlan.append(access)

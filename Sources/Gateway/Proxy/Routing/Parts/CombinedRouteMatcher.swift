@@ -4,13 +4,12 @@ import Model
 /// Finds the route for a request among the routes of all files.
 ///
 /// Each file chooses among its own routes, by priority, specificity and order. Between files only specificity counts,
-/// and the earlier file wins a tie. A part with a grant never wins over a route with `everyHost`.
+/// and the earlier file wins a tie. A route with `everyHost` keeps its requests from all parts but its own.
 /// Plan indices run through all files.
 struct CombinedRouteMatcher {
     private struct File {
         var matcher: RouteMatcher
         var firstPlanIndex: Int32
-        var isConfined: Bool
     }
 
     private struct Match {
@@ -18,8 +17,6 @@ struct CombinedRouteMatcher {
         var hostRank: Int16
         var planIndex: Int32
         var file: Int32
-        /// Whether the route is of a part with a grant, and a route with `everyHost` reserves the request.
-        var overridesEveryHost = false
 
         /// Returns a positive number if this match is more specific, and zero if the two are equally specific.
         func compare(with other: Match) -> Int {
@@ -48,9 +45,7 @@ struct CombinedRouteMatcher {
         self.files = arena.copy(
             files.map { file in
                 defer { planCount += Int32(file.hasCORS.count) }
-                return File(
-                    matcher: file.matcher(as: interpretation), firstPlanIndex: planCount,
-                    isConfined: file.routes.first?.isConfined == true)
+                return File(matcher: file.matcher(as: interpretation), firstPlanIndex: planCount)
             })
         self.index = index
         hasEveryHostRoutes = self.files.contains(where: \.matcher.hasEveryHostRoutes)
@@ -59,7 +54,7 @@ struct CombinedRouteMatcher {
     /// Returns the plan index of the best matching route, or nil if no route matches.
     ///
     /// - Parameters:
-    ///   - isServedByPart: Whether `request` is an interpretation of one that a part with a grant gets. That part's
+    ///   - isServedByPart: Whether `request` is an interpretation of one that a part gets. That part's
     ///     preferred routes then count despite `everyHost`, because they protect its backends.
     ///   - isPreferred: Breaks ties between routes whose paths are equal only under a `BackendPathInterpretation`.
     @inline(__always)
@@ -87,18 +82,23 @@ struct CombinedRouteMatcher {
         of request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, isServedByPart: Bool,
         _ isPreferred: (Int32) -> Bool
     ) -> Int32? {
-        guard let best = bestMatch(of: request, fields, includingConfined: true, isPreferred) else { return nil }
-        guard best.overridesEveryHost else { return best.planIndex }
+        guard let best = bestMatch(of: request, fields, isPreferred, among: { _ in true }) else { return nil }
+        guard hasEveryHostRoutes, best.file != 0 else { return best.planIndex }
         if isServedByPart, isPreferred(best.planIndex) { return best.planIndex }
-        return bestMatch(of: request, fields, includingConfined: false, isPreferred)?.planIndex
+        func reserves(_ file: Int) -> Bool {
+            everyHostMatch(in: file, request, fields, isPreferred)?.pointee.reservesRequests == true
+        }
+        if reserves(0) { return bestMatch(of: request, fields, isPreferred) { file in file == 0 }?.planIndex }
+        var isReservedByPart: Bool = false
+        forEachFile(of: request, fields) { file in isReservedByPart = isReservedByPart || file != 0 && reserves(file) }
+        guard isReservedByPart else { return best.planIndex }
+        return bestMatch(of: request, fields, isPreferred) { file in file == 0 || reserves(file) }?.planIndex
     }
 
     private func bestMatch(
-        of request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, includingConfined: Bool,
-        _ isPreferred: (Int32) -> Bool
+        of request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, _ isPreferred: (Int32) -> Bool,
+        among competes: (_ file: Int) -> Bool
     ) -> Match? {
-        let host = UnsafeRawBufferPointer(rebasing: request.source[request.head.host.range])
-        let requestedPath = request.head.normalizedPath(of: request.source, fields)
         var best: Match?
         func consider(_ candidate: RouteMatcher.Match, hostRank: Int16, in file: Int) {
             let match = Match(
@@ -114,27 +114,35 @@ struct CombinedRouteMatcher {
             }
             best = match
         }
-        forEachFile(host: host, path: request.path, requestedPath: requestedPath) { file in
+        forEachFile(of: request, fields) { file in
             let first = files[file].firstPlanIndex
-            guard includingConfined || !files[file].isConfined,
+            guard competes(file),
                 let match = files[file].matcher.match(request, fields, preferring: { isPreferred(first + $0) })
             else { return }
             consider(match.candidate, hostRank: match.hostRank, in: file)
         }
-        guard hasEveryHostRoutes, let winner = best, winner.hostRank > 0 || files[Int(winner.file)].isConfined else {
-            return best
-        }
-        var isReserved = false
-        forEachFile(host: host, path: request.path, requestedPath: requestedPath) { file in
-            let first = files[file].firstPlanIndex
-            guard file != Int(winner.file),
-                let match = files[file].matcher.everyHostMatch(request, fields, preferring: { isPreferred(first + $0) })
+        guard hasEveryHostRoutes, let winner = best, winner.hostRank > 0 else { return best }
+        forEachFile(of: request, fields) { file in
+            guard file != Int(winner.file), competes(file),
+                let match = everyHostMatch(in: file, request, fields, isPreferred)
             else { return }
-            isReserved = isReserved || match.pointee.reservesRequests
-            if winner.hostRank > 0 { consider(match, hostRank: winner.hostRank, in: file) }
+            consider(match, hostRank: winner.hostRank, in: file)
         }
-        if isReserved, let file = best?.file { best?.overridesEveryHost = files[Int(file)].isConfined }
         return best
+    }
+
+    private func everyHostMatch(
+        in file: Int, _ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, _ isPreferred: (Int32) -> Bool
+    ) -> RouteMatcher.Match? {
+        let first: Int32 = files[file].firstPlanIndex
+        return files[file].matcher.everyHostMatch(request, fields) { index in isPreferred(first + index) }
+    }
+
+    @inline(__always)
+    private func forEachFile(of request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, _ body: (Int) -> Void) {
+        forEachFile(
+            host: UnsafeRawBufferPointer(rebasing: request.source[request.head.host.range]), path: request.path,
+            requestedPath: request.head.normalizedPath(of: request.source, fields), body)
     }
 
     @inline(__always)

@@ -66,7 +66,9 @@ extension ChangeReview {
         judgeLimit("limits.requestsPerBackend of \(subject)", limits.map(\.requestsPerBackend), below: 2)
     }
 
-    mutating func judgeLimits(_ route: Versions<Route>, _ requests: RouteKey, _ configuration: GatewayConfiguration) {
+    mutating func judgeLimits(
+        _ route: Versions<Route>, _ requests: NamedRequests, _ configuration: GatewayConfiguration
+    ) {
         judgeLimit(
             "the bytes of a request body for \(requests)", route.map(\.behavior.bodyBytes), below: Minimum.bodyBytes)
         if route.differ(in: \.policy) {
@@ -80,7 +82,7 @@ extension ChangeReview {
         let added = route.map(\.behavior.rateLimits).added
         for limit in configuration.rateLimits where added.contains(limit.name) && limit.isTight {
             // A tight limit is usual for a single page, such as a sign-in form.
-            guard requests.path == "/" || limit.rate?.requests == 1 else { continue }
+            guard requests.key.path == "/" || limit.rate?.requests == 1 else { continue }
             harms.append("the rate limit \(limit.name) is very low for \(requests): ordinary clients will get 429")
         }
     }

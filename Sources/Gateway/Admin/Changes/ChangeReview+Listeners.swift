@@ -4,17 +4,22 @@ import Posix
 import TLS
 
 extension ChangeReview {
-    mutating func judgeListeners(
-        _ difference: ConfigurationDifference, _ networks: NetworkRuleComparison, at now: WallTime
-    ) {
+    mutating func judgeListeners(_ context: RouteContext, at now: WallTime) {
+        let difference: ConfigurationDifference = context.difference
         let configurations = difference.configurations
-        harms += configurations.map(Self.conflictsOfCertifiedRedirects).added
+        harms += context.survey.finders.map { Self.conflictsOfCertifiedRedirects(in: $0, context) }.added
         guard configurations.differ(in: \.listeners) else { return }
-        judgeAddedListeners(configurations)
+        judgeAddedListeners(context)
         describe(
             "listener",
             configurations.map { configuration in configuration.listeners.map { "\($0.name) on port \($0.port)" } })
-        harms += configurations.old.listeners.compactMap { Self.closedPort(of: $0, configurations) }
+        for listener in configurations.old.listeners {
+            guard let closing = Self.closedPort(of: listener, configurations) else { continue }
+            // A TCP listener is a service of its own, like a route, whereas other routes rely on an HTTP listener.
+            let endsService: Bool =
+                listener.forwarding != nil && !configurations.new.listeners.contains { $0.name == listener.name }
+            if endsService { harms.append(closing) } else { dangers.append(closing) }
+        }
         for listener in difference.listeners where listener.old != listener.new {
             let subject = "port \(listener.old.port)"
             describeChanges(
@@ -38,7 +43,7 @@ extension ChangeReview {
                     listener.new.proxies ?? configurations.new.clients.proxies))
             if let old = listener.old.tls, let new = listener.new.tls { judge(Versions(old, new), subject) }
             if let old = listener.old.forwarding, let new = listener.new.forwarding {
-                judge(Versions(old, new), subject, networks)
+                judge(Versions(old, new), subject, context)
             }
             if let certificates = difference.certificates[listener.new.name] {
                 judge(certificates, of: listener.new, configurations.new, at: now)
@@ -46,8 +51,9 @@ extension ChangeReview {
         }
     }
 
-    private mutating func judgeAddedListeners(_ configurations: Versions<GatewayConfiguration>) {
-        let (old, new) = (configurations.old, configurations.new)
+    private mutating func judgeAddedListeners(_ context: RouteContext) {
+        let finders: Versions<RouteFinder> = context.survey.finders
+        let (old, new) = (finders.old.configuration, finders.new.configuration)
         let added: [Listener] = new.httpListeners.filter { listener in
             listener.redirectTo == nil && !old.listeners.contains { known in known.name == listener.name }
         }
@@ -55,15 +61,18 @@ extension ChangeReview {
         if old.requiresClientCertificates, !new.requiresClientCertificates,
             new.routes.contains(where: \.listeners.isEmpty)
         {
-            harms.append("a new listener will serve routes without the client certificates that they need now")
+            dangers.append("a new listener will serve routes without the client certificates that they need now")
         }
-        let tied: [CompetingRoute] = CompetingRoute.all(of: new.routes.filter { route in !route.listeners.isEmpty })
-        for listener in added where !tied.isEmpty {
-            let served: [CompetingRoute] = CompetingRoute.all(of: new.routes(of: listener))
-            for rule in tied where !rule.route.listeners.contains(listener.name) && rule.isBypassed(among: served) {
-                harms.append(
-                    "port \(listener.port) will serve \(rule.key) without its access rules; add it to the route's listeners"
-                )
+        for place in finders.old.tiedPlaces {
+            let own: String = finders.old.index[place].listeners[0]
+            for listener in added {
+                let isOpen: Bool = context.isBypassed(place, of: finders.old, on: own) { request in
+                    finders.new.choice(for: request, on: listener.name)
+                }
+                guard isOpen else { continue }
+                let key: RouteKey = finders.old.index.scope(at: place).key
+                dangers.append(
+                    "port \(listener.port) will serve \(key) without its access rules; add it to the route's listeners")
             }
         }
     }
@@ -103,7 +112,7 @@ extension ChangeReview {
             IPAddress($0) == nil
         }
         let lost: [String] = configurations.new.uncovered(hosts.sorted(), on: target, with: certificates)
-        if !lost.isEmpty { harms.append("this redirects \(listing(lost)) to HTTPS without a certificate") }
+        if !lost.isEmpty { dangers.append("this redirects \(listing(lost)) to HTTPS without a certificate") }
     }
 
     private mutating func judgeCertifiedRedirect(
@@ -118,29 +127,26 @@ extension ChangeReview {
         let subject: String = "port \(listener.port) will redirect to \(target.name)"
         for certificate in difference.certificates[target.name]?.new ?? []
         where !certificate.isValid(at: Int(now.secondsSince1970)) {
-            harms.append("\(subject), whose certificate for \(listing(certificate.names)) is not valid now")
+            dangers.append("\(subject), whose certificate for \(listing(certificate.names)) is not valid now")
         }
     }
 
     /// With `redirectCertifiedTo`, a client may reach a site through either listener, so its rules must hold on both.
-    private static func conflictsOfCertifiedRedirects(in configuration: GatewayConfiguration) -> [String] {
-        configuration.certifiedRedirects.flatMap { plain, secure -> [String] in
-            let tied: [Route] = configuration.routesByFile.flatMap { file in
-                file.routes.filter { route in
-                    route.listeners.contains(plain.name) != route.listeners.contains(secure.name)
+    private static func conflictsOfCertifiedRedirects(in finder: RouteFinder, _ context: RouteContext) -> [String] {
+        finder.configuration.certifiedRedirects.flatMap { plain, secure -> [String] in
+            finder.tiedPlaces.compactMap { place -> String? in
+                let (rule, key): (Route, RouteKey) = (finder.index[place], finder.index.scope(at: place).key)
+                guard rule.listeners.contains(plain.name) != rule.listeners.contains(secure.name) else { return nil }
+                if rule.listeners.contains(secure.name) {
+                    let isOpen: Bool = context.isBypassed(place, of: finder, on: secure.name) { request in
+                        finder.choice(for: request, on: plain.name)
+                    }
+                    guard isOpen else { return nil }
+                    return "port \(plain.port) will serve \(key) without its access rules; remove the route's listeners"
                 }
-            }
-            if tied.isEmpty { return [] }
-            let onPlain: [CompetingRoute] = CompetingRoute.all(of: configuration.routes(of: plain))
-            return CompetingRoute.all(of: tied).compactMap { rule -> String? in
-                if rule.route.listeners.contains(secure.name) {
-                    guard rule.isBypassed(among: onPlain) else { return nil }
-                    return
-                        "port \(plain.port) will serve \(rule.key) without its access rules; remove the route's listeners"
-                }
-                if rule.route.precedesRedirects { return nil }
+                if rule.precedesRedirects { return nil }
                 return
-                    "port \(plain.port) will redirect to \(secure.name), where the route \(rule.key) and its rules do not apply"
+                    "port \(plain.port) will redirect to \(secure.name), where the route \(key) and its rules do not apply"
             }
         }
     }
@@ -148,14 +154,15 @@ extension ChangeReview {
     private mutating func judgeProtocol(_ listener: Versions<Listener>, _ subject: String) {
         let name = listener.map(\.protocolName)
         guard name.old == name.new else {
-            return harms.append(
+            return dangers.append(
                 "this switches \(subject) from \(name.old) to \(name.new): its present clients may fail")
         }
         if case let lost = listener.map({ Array($0.proxyProtocolSources) }).uncovered, !lost.isEmpty {
             harms.append("\(subject) will refuse the load balancers in \(listing(lost))")
         }
         if listener.turnsOn(\.addresses.isEmpty) {
-            harms.append("\(subject) will be open on all addresses, instead of only \(listing(listener.old.addresses))")
+            dangers.append(
+                "\(subject) will be open on all addresses, instead of only \(listing(listener.old.addresses))")
         }
         if listener.old.supportsHTTP2, !listener.new.supportsHTTP2 {
             harms.append("this turns HTTP/2 off on \(subject): gRPC clients will fail")
@@ -164,7 +171,7 @@ extension ChangeReview {
             harms.append("\(subject) will serve hosts that have no certificate without TLS, instead of redirecting")
         }
         if listener.old.redirectTarget != nil, listener.new.redirectTarget == nil, listener.new.tls == nil {
-            harms.append("\(subject) will serve its routes without TLS, instead of redirecting")
+            dangers.append("\(subject) will serve its routes without TLS, instead of redirecting")
         }
     }
 
@@ -178,11 +185,11 @@ extension ChangeReview {
             harms.append("\(subject) will refuse clients without a certificate\(scope)")
         }
         if policies.old?.requiresMore(than: policies.new) == true {
-            harms.append("\(subject) will admit clients without a certificate")
+            dangers.append("\(subject) will admit clients without a certificate")
         } else if let old = clients.old, old.authority != clients.new?.authority {
             harms.append("\(subject) will no longer trust \(old.authority) for client certificates")
         } else if clients.old?.revocationLists != nil, clients.new?.revocationLists == nil {
-            harms.append("\(subject) will admit clients whose certificates are revoked")
+            dangers.append("\(subject) will admit clients whose certificates are revoked")
         }
         if let old = tls.old.acme, let new = tls.new.acme, !new.names.isEmpty,
             case let lost = Versions(old.names, new.names).removed, !lost.isEmpty
@@ -208,11 +215,13 @@ extension ChangeReview {
         }
     }
 
-    private mutating func judge(
-        _ forwarding: Versions<TCPForwarding>, _ subject: String, _ networks: NetworkRuleComparison
-    ) {
-        harms += networks.losses(allow: forwarding.map(\.allow), deny: forwarding.map(\.deny)).map {
+    private mutating func judge(_ forwarding: Versions<TCPForwarding>, _ subject: String, _ context: RouteContext) {
+        harms += context.networks.losses(allow: forwarding.map(\.allow), deny: forwarding.map(\.deny)).map {
             "\(subject) \($0)"
+        }
+        let rules: Versions<RouteBehavior> = forwarding.map { RouteBehavior(allow: $0.allow, deny: $0.deny) }
+        if let opening = context.access.opening(rules, isEdit: true) {
+            dangers.append(opening.description(for: subject))
         }
         if forwarding.differ(in: \.keepsPort) { harms.append("\(subject) will connect to other ports of its backends") }
         judgeLimit("idleTimeout of \(subject)", forwarding.map(\.idleTimeout), below: Minimum.tunnelTimeout)
@@ -231,17 +240,10 @@ extension Listener {
     }
 }
 
-extension CompetingRoute {
-    /// Whether its requests reach the same content with less protection on a listener that has only `others`.
-    fileprivate func isBypassed(among others: [CompetingRoute]) -> Bool {
-        guard route.isProtected else { return false }
-        let wider: [CompetingRoute] = others.filter { other in
-            (other.includesHost(of: self) || includesHost(of: other)) && other.includesPath(of: self)
-        }
-        guard let substitute = wider.min(by: { one, other in one.outranks(other) })?.route else { return false }
-        if route.refusesAll { return !substitute.refusesAll }
-        return Versions(route, substitute).sharesContent
-            && Versions(route.behavior, substitute.behavior).losesProtection
+extension RouteFinder {
+    /// The places of the routes that name their listeners.
+    fileprivate var tiedPlaces: [RouteIndex.Place] {
+        configuration.routesByFile.allSatisfy(\.listenerLists.isEmpty) ? [] : index.places { !$0.listeners.isEmpty }
     }
 }
 

@@ -1,4 +1,3 @@
-import Configuration
 import Model
 import Posix
 import State
@@ -11,24 +10,33 @@ package struct ConfigurationDifference: Sendable {
     package let states: Versions<ClusterState>
     /// The certificates of the listeners whose list of them changes, by the new name of the listener.
     package var certificates: [String: Versions<[CertificateSummary]>] = [:]
-    /// The routes that serve now, and that a route with `everyHost` will displace.
-    var displacedRoutes: [DisplacedRoute] = []
     var featureEndingWayBack: String?
-    let routes: [RouteChange]
+    package let routing: RouteDifference
     let upstreams: Versions<[String: Upstream]>
     /// The upstreams that are new or edited.
     let changedUpstreams: [Upstream]
+    private let router: any SampleRouter.Type
+    private let steps: Int
 
-    package init(_ configurations: Versions<GatewayConfiguration>, _ states: Versions<ClusterState>) {
+    /// - Parameter steps: The `WorkBudget` for finding the changes of routes, and again for judging them.
+    package init(
+        _ configurations: Versions<GatewayConfiguration>, _ states: Versions<ClusterState>,
+        router: any SampleRouter.Type, steps: Int = WorkBudget.standardSteps
+    ) {
         self.configurations = configurations
         self.states = states
-        routes = RouteChange.all(configurations)
+        (self.router, self.steps) = (router, steps)
+        routing = RouteDifference(RouteSurvey(configurations, router, steps: steps))
         let upstreams = configurations.map { configuration in
             Dictionary(configuration.upstreams.map { ($0.name, $0) }) { first, _ in first }
         }
         self.upstreams = upstreams
         changedUpstreams = configurations.new.upstreams.filter { upstreams.old[$0.name] != $0 }
     }
+
+    var routes: [RouteChange] { routing.changes }
+
+    func survey() -> RouteSurvey { RouteSurvey(configurations, router, steps: steps) }
 
     /// Whether two routes lead to the same files or backends, whatever their upstreams are called.
     func sharesBackends(_ route: Versions<Route>) -> Bool {

@@ -7,7 +7,7 @@ final class NetworkRuleComparison {
 
     init(near ownAddresses: [IPAddress]) { self.ownAddresses = ownAddresses }
 
-    /// Returns who gains or loses access, as sentences without their subject.
+    /// Returns who loses access or is no longer banned, as sentences without their subject.
     func losses<List: Collection<IPNetwork> & Hashable>(allow: Versions<List>, deny: Versions<List>) -> [String] {
         guard allow.old != allow.new || deny.old != deny.new else { return [] }
         let key = AnyHashable([allow.old, allow.new, deny.old, deny.new])
@@ -20,10 +20,8 @@ final class NetworkRuleComparison {
     }
 
     private func loss(allow: Versions<[IPNetwork]>) -> String? {
-        if allow.old == allow.new { return nil }
-        if allow.new.isEmpty { return "will admit every client, instead of only \(listing(allow.old))" }
+        if allow.old == allow.new || allow.new.isEmpty { return nil }
         if allow.old.isEmpty { return "will refuse all clients outside \(listing(allow.new))" }
-        if let wide = allow.added.first(where: \.isVast) { return "will admit all of \(wide)" }
         let lost = allow.uncovered
         return lost.isEmpty ? nil : "will refuse the clients in \(listing(lost))"
     }

@@ -68,7 +68,3 @@ extension Schema where Value == RouteMatchConditions {
         }
     }
 }
-
-extension RouteMatchConditions.Condition {
-    package var testsHost: Bool { name.lowercased() == "host" }
-}

@@ -202,7 +202,7 @@ private struct RegexMatchState {
 }
 
 /// A bit set of up to 128 positions in a `LinearRegex`.
-struct RegexPositionSet: Sendable {
+struct RegexPositionSet: Hashable, Sendable {
     private var low: UInt64 = 0
     private var high: UInt64 = 0
 

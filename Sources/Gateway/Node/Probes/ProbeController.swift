@@ -2,6 +2,7 @@ import Admin
 import Configuration
 import Model
 import Posix
+import Proxy
 import Raft
 import State
 import Synchronization
@@ -150,7 +151,7 @@ final class ProbeController: Sendable {
                 .merged
         }
         guard let old = parsed.old, let new = parsed.new else { return nil }
-        return ConfigurationDifference(Versions(old, new), Versions(state, state))
+        return ConfigurationDifference(Versions(old, new), Versions(state, state), router: StandaloneRouteMatcher.self)
     }
 
     private func probeInBackground(

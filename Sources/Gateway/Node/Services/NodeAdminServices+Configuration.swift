@@ -88,7 +88,8 @@ extension NodeAdminServices {
 
     private func difference(of proposal: ConfigurationProposal) -> ConfigurationDifference {
         let state = proposal.upload.baseState ?? view.current?.state ?? ClusterState()
-        var difference = proposal.difference(from: state, reusing: dataPlane.files, at: .now())
+        var difference = proposal.difference(
+            from: state, reusing: dataPlane.files, router: StandaloneRouteMatcher.self, at: .now())
         let redirected: [Versions<Listener>] = difference.listeners.filter {
             $0.differ(in: \.redirectTo) || $0.differ(in: \.redirectCertifiedTo)
         }

@@ -3,6 +3,7 @@ import Configuration
 import Control
 import Model
 import Posix
+import Proxy
 import State
 import Testing
 
@@ -21,7 +22,8 @@ struct ChangedCluster {
     func difference(_ files: [String: String], restoring revision: ConfigurationRevision? = nil) throws
         -> ConfigurationDifference
     {
-        try proposal(files, restoring: revision).difference(from: state, reusing: nil, at: Self.time)
+        try proposal(files, restoring: revision).difference(
+            from: state, reusing: nil, router: StandaloneRouteMatcher.self, at: Self.time)
     }
 
     mutating func apply(_ files: [String: String], restoring revision: ConfigurationRevision? = nil) throws {

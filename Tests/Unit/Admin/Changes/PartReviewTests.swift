@@ -18,10 +18,10 @@ import Testing
         let part = "{ routes: [{ host: 'shop.test', path: '/.well-known/keys', respond: {} }] }"
         let cluster = try ChangedCluster(["main": main(), "shop": part])
         let difference = try cluster.difference([
-            "main": main("{ everyHost: true, path: '\(path)', respond: {} }"), "shop": part,
+            "main": main("{ everyHost: true, path: '\(path)', respond: { body: 'x' } }"), "shop": part,
         ])
         let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
-        #expect(harms.contains { $0.contains("loses /.well-known/keys") } == isHarmful)
+        #expect(harms.contains { $0.contains("/.well-known/keys will go to a route of another file") } == isHarmful)
     }
 
     @Test(arguments: [FeatureLevel.fifth, .sixth])

@@ -107,7 +107,10 @@ package struct ConfigurationProposal: Sendable {
     }
 
     /// Compares the proposal with the files in force in `state`.
-    package func difference(from state: ClusterState, reusing served: AssembledConfiguration?, at time: WallTime)
+    package func difference(
+        from state: ClusterState, reusing served: AssembledConfiguration?, router: any SampleRouter.Type,
+        at time: WallTime
+    )
         -> ConfigurationDifference
     {
         var next = state
@@ -115,10 +118,7 @@ package struct ConfigurationProposal: Sendable {
         let files = ConfigurationFile.stored(state.sources)
         let current = files.isEmpty ? nil : (try? AssembledConfiguration(files, reusing: served)) ?? served
         var difference = ConfigurationDifference(
-            Versions(current?.merged ?? .empty, assembled.merged), Versions(state, next))
-        let displaced: [DisplacedRoute] = Versions(current?.displacedRoutes ?? [], assembled.displacedRoutes).added
-        let labels: Set<String> = displaced.isEmpty ? [] : Set(difference.configurations.old.routes.map(\.label))
-        difference.displacedRoutes = displaced.filter { route in labels.contains(route.label) }
+            Versions(current?.merged ?? .empty, assembled.merged), Versions(state, next), router: router)
         if let levelRequirement, levelRequirement.level > state.level, state.configuration != nil {
             difference.featureEndingWayBack = levelRequirement.feature
         }

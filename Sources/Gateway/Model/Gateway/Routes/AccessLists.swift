@@ -15,6 +15,22 @@ package struct AccessLists: Hashable, Sendable {
     package var restrictsAddresses: Bool { !allow.isEmpty || !deny.isEmpty }
     package var isEmpty: Bool { !restrictsAddresses && consumers.isEmpty && clientSubjects.isEmpty }
 
+    package func admits(_ client: IPAddress) -> Bool {
+        Self.admits(
+            allowedBy: allow.prefixes.longestMatch(client), deniedBy: deny.prefixes.longestMatch(client), allow.isEmpty)
+    }
+
+    /// Decides by the lengths of the longest prefixes in `allow` and `deny` that contain a client.
+    @inline(__always)
+    package static func admits(allowedBy allowed: Int?, deniedBy denied: Int?, _ admitsUnlisted: Bool) -> Bool {
+        switch (allowed, denied) {
+        case (let allowed?, let denied?): allowed > denied
+        case (.some, nil): true
+        case (nil, .some): false
+        case (nil, nil): admitsUnlisted
+        }
+    }
+
     /// Returns whether `other` certainly refuses every client that these lists admit.
     package func isShutOut(by other: AccessLists) -> Bool {
         let namesGroups: Bool = (consumers + other.consumers).contains { name in name.contains(where: ":/*".contains) }

@@ -13,20 +13,21 @@ package struct PathPattern: Hashable, Sendable, CustomStringConvertible {
 
     /// Splits a path that starts with a slash. Slashes between braces belong to a regular expression.
     package init(_ path: String) {
-        var (text, depth) = ([UInt8](), 0)
-        for byte in path.utf8.dropFirst() {
-            if byte == .slash, depth == 0 {
-                segments.append(Segment(text))
-                text = []
-                continue
-            }
-            if text.last != .backslash {
-                if byte == UInt8(ascii: "{") { depth += 1 }
-                if byte == UInt8(ascii: "}") { depth = max(0, depth - 1) }
-            }
-            text.append(byte)
+        var rest: Substring.UTF8View = path[...].utf8
+        repeat { segments.append(Segment(Array(Self.popSegment(of: &rest)))) } while !rest.isEmpty
+    }
+
+    /// Removes the slash and the segment with which `path` starts, and returns the segment.
+    static func popSegment(of path: inout Substring.UTF8View) -> Substring.UTF8View {
+        var (depth, previous): (Int, UInt8) = (0, .slash)
+        let segment: Substring.UTF8View = path.dropFirst().prefix { byte in
+            defer { previous = byte }
+            if previous != .backslash, byte == UInt8(ascii: "{") { depth += 1 }
+            if previous != .backslash, byte == UInt8(ascii: "}") { depth = max(0, depth - 1) }
+            return byte != .slash || depth > 0
         }
-        segments.append(Segment(text))
+        path = path[segment.endIndex...]
+        return segment
     }
 
     /// The name of each parameter with the index of its segment.
@@ -56,6 +57,16 @@ extension PathPattern.Segment {
         let parts = text.dropFirst().dropLast().split(separator: .colon, maxSplits: 1, omittingEmptySubsequences: false)
             .map { String(decoding: $0, as: UTF8.self) }
         self = .parameter(name: parts[0], regex: parts.dropFirst().first)
+    }
+
+    /// The literal text as it appears in a normalized request path, or nil for a parameter.
+    package var label: [UInt8]? {
+        switch self {
+        case .literal(let text):
+            text.utf8.contains(.percent)
+                ? Array(PathNormalizer.normalizedForm(of: "/" + text).dropFirst()) : Array(text.utf8)
+        case .parameter: nil
+        }
     }
 
     package var parameterName: String? {

@@ -126,6 +126,9 @@ package enum HostPattern: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
+    /// Whether the pattern matches every name that `other` matches.
+    package func includes(_ other: HostPattern) -> Bool { self == .any || covers(other) }
+
     package var description: String {
         switch self {
         case .any: "*"

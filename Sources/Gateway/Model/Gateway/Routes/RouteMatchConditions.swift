@@ -12,6 +12,8 @@ package struct RouteMatchConditions: Hashable, Sendable {
             self.name = name
             self.test = test
         }
+
+        package var testsHost: Bool { name.lowercased() == "host" }
     }
 
     /// A test on the value of a header, query parameter or cookie. Only the first value of a name is tested.

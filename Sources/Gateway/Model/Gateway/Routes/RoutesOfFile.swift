@@ -12,7 +12,7 @@ package struct RoutesOfFile: Equatable, Sendable {
     /// The groups in the routes' `consumers`, as `group:NAME`.
     private(set) var groups: Set<String> = []
     /// The distinct values of the routes' `listeners`.
-    private(set) var listenerLists: Set<[String]> = []
+    package private(set) var listenerLists: Set<[String]> = []
     package private(set) var usesCache = false
     package private(set) var usesBuffering = false
     package private(set) var usesClientCertificates = false

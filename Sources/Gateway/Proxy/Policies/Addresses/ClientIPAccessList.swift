@@ -17,12 +17,7 @@ struct ClientIPAccessList {
     }
 
     func allows(_ client: IPAddress) -> Bool {
-        switch (allow.longestMatch(client), deny.longestMatch(client)) {
-        case (let allowed?, let denied?): allowed > denied
-        case (.some, nil): true
-        case (nil, .some): false
-        case (nil, nil): allowsByDefault
-        }
+        AccessLists.admits(allowedBy: allow.longestMatch(client), deniedBy: deny.longestMatch(client), allowsByDefault)
     }
 }
 

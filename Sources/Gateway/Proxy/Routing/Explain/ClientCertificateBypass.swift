@@ -94,10 +94,6 @@ extension Listener {
     }
 }
 
-extension HostPattern {
-    fileprivate func includes(_ other: HostPattern) -> Bool { self == .any || covers(other) }
-}
-
 extension Route {
     fileprivate func isServed(on listener: Listener) -> Bool { listeners.isEmpty || listeners.contains(listener.name) }
 

@@ -12,28 +12,52 @@ package struct EvadedAccessRule: Sendable {
 }
 
 extension GatewayConfiguration {
-    package var evadedAccessRules: [EvadedAccessRule] {
-        var check: AccessRuleCheck = AccessRuleCheck(self)
-        let evaded: [EvadedAccessRule] = routes.indices.compactMap { index in
-            check.evasion(of: index).map { message, hint in
-                EvadedAccessRule(route: index, message: "route \(routes[index].label) \(message)", hint: hint)
+    package var evadedAccessRules: [EvadedAccessRule] { evadedAccessRules(within: WorkBudget()) }
+
+    package func evadedAccessRules(within budget: WorkBudget) -> [EvadedAccessRule] {
+        var check: AccessRuleCheck = AccessRuleCheck(self, budget)
+        var (evaded, canaries): ([EvadedAccessRule], [EvadedAccessRule]) = ([], [])
+        let routes: [Route] = routes
+        for index in routes.indices {
+            if let (message, hint) = check.evasion(of: index) {
+                evaded.append(
+                    EvadedAccessRule(route: index, message: "route \(routes[index].label) \(message)", hint: hint))
             }
+            if let canary = check.laxCanary(index) { canaries.append(canary) }
+            guard budget.isExhausted else { continue }
+            evaded.append(
+                EvadedAccessRule(
+                    route: index, message: "the routes overlap in too many ways to check that their access rules hold",
+                    hint: "give routes without a host their hosts, or move some sites into parts"))
+            break
         }
-        return clientCertificateBypasses + evaded + routes.indices.compactMap { index in check.laxCanary(index) }
+        return clientCertificateBypasses + evaded + canaries
     }
 }
 
-/// Finds access rules that a priority, a narrower host or a condition hides, and those by regular expression that admit requests which they would refuse
-/// in nginx or HAProxy. There, an expression may match anywhere in the text, and takes precedence over prefixes.
+/// Finds access rules of one file that a priority, a narrower host or a condition hides, and those by regular expression that
+/// admit requests which they would refuse in nginx or HAProxy. There, an expression may match anywhere in the text, and takes
+/// precedence over prefixes.
 private struct AccessRuleCheck {
     typealias Evasion = (message: String, hint: String)
+
+    private struct Overlap {
+        let own: RouteScope
+        let others: RouteScope
+        /// The index of the other route.
+        let route: Int
+        let listener: String
+    }
+
+    private static let comparisonsPerStep: Int = 16
 
     private let gateway: GatewayConfiguration
     private let routes: [Route]
     private let highestPriority: Int
     private let arena = MemoryArena()
-    /// The number of pairs of routes that may still be compared, so that the largest files are validated quickly.
-    private var remainingComparisons = 200_000
+    private let budget: WorkBudget
+    private let sampler: RequestSampler
+    private let finder: RouteFinder
 
     private lazy var requirements: [UnsafePointer<RouteAccessRequirements>] = {
         var compiler = RouteAccessRequirements.Compiler(in: arena)
@@ -42,9 +66,20 @@ private struct AccessRuleCheck {
 
     private lazy var contents: RouteContents = RouteContents(gateway)
     private lazy var router: StandaloneRouteMatcher = StandaloneRouteMatcher(routes, rateLimits: gateway.rateLimits)
+    /// For each list of hosts, one route for each of the upstreams and directories that serve it.
+    private lazy var sites: [[HostPattern]: [Route]] = Dictionary(grouping: routes.filter(\.servesContent), by: \.hosts)
+        .mapValues { site in
+            Array(Dictionary(site.map { ($0.upstreams + [$0.files?.root], $0) }) { first, _ in first }.values)
+        }
 
-    init(_ gateway: GatewayConfiguration) {
+    init(_ gateway: GatewayConfiguration, _ budget: WorkBudget) {
         self.gateway = gateway
+        self.budget = budget
+        sampler = RequestSampler(within: budget)
+        // A part is judged by its own text, whatever its grant lets through.
+        var alone: GatewayConfiguration = gateway
+        alone.partGrants = []
+        finder = RouteFinder(alone, StandaloneRouteMatcher.self, within: budget)
         routes = gateway.routes
         highestPriority = routes.map(\.priority).max() ?? 0
     }
@@ -75,62 +110,83 @@ private struct AccessRuleCheck {
     private mutating func evasionByHost(of index: Int) -> Evasion? {
         let rule: Route = routes[index]
         if case .redirect = rule.action { return nil }
-        guard !rule.everyHost, rule.paths != ["/"], rule.hosts.contains(where: { $0.exactName == nil }),
-            remainingComparisons > 0
-        else { return nil }
-        remainingComparisons -= routes.count
+        guard !rule.everyHost, rule.paths != ["/"], rule.hosts.contains(where: { $0.exactName == nil }) else {
+            return nil
+        }
         // A refusal belongs to the site that has its hosts, and to all sites if there is none.
-        let site: [Route] = rule.servesContent ? [rule] : routes.filter { $0.hosts == rule.hosts && $0.servesContent }
-        let hostsWithOwnRule: Set<HostPattern> = Set(
-            routes.filter { $0.paths == rule.paths && $0.pathType == rule.pathType && $0.match == rule.match }.flatMap(
-                \.hosts))
-        for (other, route) in routes.enumerated()
-        where route.priority == rule.priority && route.hosts != rule.hosts && route.servesContent {
-            let narrower: HostPattern? = route.hosts.first { host in
-                !hostsWithOwnRule.contains(host) && rule.hosts.contains { $0 == .any || $0.covers(host) }
-            }
-            guard let narrower, !route.excludes(rule), isLaxer(other, than: index),
-                site.isEmpty || site.contains(where: { contents.areShared(by: $0, and: route) })
+        let site: [Route] = rule.servesContent ? [rule] : sites[rule.hosts] ?? []
+        for overlap in overlaps(of: index, where: { $0.priority == rule.priority && $0.hosts != rule.hosts }) {
+            let (own, narrower): (RouteKey, RouteKey) = (overlap.own.key, overlap.others.key)
+            let route: Route = routes[overlap.route]
+            guard own.host != narrower.host, own.host.includes(narrower.host), narrower.depth < own.depth,
+                route.servesContent, isLaxer(overlap.route, than: index), budget.spend(site.count),
+                site.isEmpty || site.contains(where: { contents.areShared(by: $0, and: route) }),
+                request(in: overlap, wonBy: overlap.route) != nil
             else { continue }
-            for path in rule.paths.map(PathPattern.init) {
-                let below: String = rule.pathType == .prefix ? "/page" : ""
-                let listener: String = route.listeners.first ?? rule.listeners.first ?? ""
-                guard
-                    let request = try? SyntheticRequest(
-                        method: "GET", url: "http://\(narrower.sample)\(path.sample)\(below)"),
-                    let match = router.find(request, listener: listener), match.route == other,
-                    PathPattern(route.paths[match.path]).prefixSegments.count < path.prefixSegments.count
-                else { continue }
-                return (
-                    "does not apply to \(narrower): route \(route.label) serves that path without its access rules",
-                    "give \(narrower) a route for \(path) of its own"
-                        + (rule.hosts == [.any] ? ", or add everyHost: true to this one" : "")
-                )
-            }
+            return (
+                "does not apply to \(narrower.host): route \(route.label) serves that path without its access rules",
+                "give \(narrower.host) a route for \(own.path) of its own"
+                    + (rule.hosts == [.any] ? ", or add everyHost: true to this one" : "")
+            )
         }
         return nil
     }
 
-    /// A route for the same paths does not inherit the access rules of the one that it takes requests from.
+    /// A route does not inherit the access rules of the one that it takes requests from.
     mutating func laxCanary(_ index: Int) -> EvadedAccessRule? {
         let canary: Route = routes[index]
-        guard canary.servesContent, canary.isSelectedByClients, remainingComparisons > 0 else { return nil }
-        remainingComparisons -= routes.count
-        for (other, rule) in routes.enumerated()
-        where rule.priority == canary.priority && rule.paths.contains(where: canary.paths.contains) {
-            guard rule.servesContent, rule.match == .all, rule.hosts.contains(where: canary.hosts.contains),
-                !canary.excludes(rule), isLaxer(index, than: other), !isLaxer(other, than: index)
+        guard canary.servesContent, canary.isSelectedByClients else { return nil }
+        for overlap in overlaps(of: index, where: { $0.servesContent && $0.match == .all }) {
+            let (rule, own, others): (Route, RouteKey, RouteKey) = (
+                routes[overlap.route], overlap.own.key, overlap.others.key
+            )
+            let isNeighbour: Bool =
+                rule.priority == canary.priority && own.host == others.host && own.path == others.path
+            // A priority says that the canary is meant to win its own path, but hardly that it opens those below.
+            let isOutranked: Bool = rule.priority < canary.priority && others.depth > own.depth
+            guard isNeighbour || isOutranked, isLaxer(index, than: overlap.route), !isLaxer(overlap.route, than: index),
+                request(in: overlap, wonBy: index) != nil
             else { continue }
-            let isOpen: Bool = canary.behavior.auth.isEmpty
+            let isOpen: Bool = isNeighbour && canary.behavior.auth.isEmpty
+            let hint: String =
+                isOutranked
+                ? "give that route priority: \(canary.priority), or this one the same rules"
+                : "give it the same rules" + (isOpen ? ", or auth: [] if it is meant to be open" : ", or a priority")
             return EvadedAccessRule(
                 route: index,
                 message:
                     "route \(canary.label) lets any client skip access rules of route \(rule.label), by meeting its conditions",
-                hint: "give it the same rules"
-                    + (isOpen ? ", or auth: [] if it is meant to be open" : ", or a priority"),
-                confirmingKey: isOpen ? "auth" : nil)
+                hint: hint, confirmingKey: isOpen ? "auth" : nil)
         }
         return nil
+    }
+
+    /// Returns the hosts and paths that a route may share with others.
+    private func overlaps(of index: Int, where isRelevant: (Route) -> Bool) -> [Overlap] {
+        routes[index].scopes.flatMap { own in
+            finder.index.places(overlapping: own.key).compactMap { place -> Overlap? in
+                guard place.route != index, isRelevant(routes[place.route]),
+                    !routes[place.route].excludes(routes[index])
+                else { return nil }
+                let listeners: [[String]] = [routes[index].listeners, routes[place.route].listeners].filter {
+                    !$0.isEmpty
+                }
+                let listener: String? = listeners.first?.first { name in listeners.allSatisfy { $0.contains(name) } }
+                return Overlap(
+                    own: own, others: finder.index.scope(at: place), route: place.route, listener: listener ?? "")
+            }
+        }
+    }
+
+    /// Returns a request that both routes match, and that the router gives to `winner`.
+    private func request(in overlap: Overlap, wonBy winner: Int) -> SampleRequest? {
+        var found: SampleRequest?
+        sampler.search(within: [overlap.own, overlap.others]) { request in
+            guard found == nil, let choice = finder.choice(for: request, on: overlap.listener) else { return [] }
+            if choice.place.route == winner, choice.guardedBy == nil { found = request }
+            return [choice.scope]
+        }
+        return found
     }
 
     private mutating func isLaxer(_ other: Int, than index: Int) -> Bool {
@@ -140,14 +196,11 @@ private struct AccessRuleCheck {
     private mutating func evasionOfExpression(of index: Int) -> Evasion? {
         let rule = routes[index]
         let unanchored = rule.accessExpressions.first(where: Self.expectsSearch)
-        guard rule.match.path != nil || unanchored != nil, remainingComparisons > 0 else { return nil }
-        remainingComparisons -= routes.count
-        let (routes, requirements) = (routes, requirements)
-        let laxer = routes.indices.filter {
-            routes[$0].servesContent && !requirements[$0].pointee.implies(requirements[index].pointee)
-                && !routes[$0].excludes(rule)
+        guard rule.match.path != nil || unanchored != nil else { return nil }
+        let laxer: Int? = routes.indices.first { other in
+            routes[other].servesContent && isLaxer(other, than: index) && !routes[other].excludes(rule)
         }
-        if laxer.isEmpty { return nil }
+        guard budget.spend((laxer ?? routes.count) / Self.comparisonsPerStep), laxer != nil else { return nil }
         if let unanchored {
             return (
                 "applies only if \(unanchored) matches the whole text, not a part of it",
@@ -157,12 +210,16 @@ private struct AccessRuleCheck {
         if let reason = rule.reasonForUnmatchedExpression {
             return ("gets no requests: \(reason)", "correct the expression, or remove the route")
         }
-        guard let regex = rule.match.path.flatMap({ try? LinearRegex($0) }) else { return nil }
-        // A different priority says which route is meant to win.
-        for other in laxer where routes[other].priority == rule.priority {
-            guard let path = routes[other].path(matching: regex, takenFrom: rule) else { continue }
+        guard rule.match.path != nil, rule.pathType == .prefix else { return nil }
+        // A different priority says which route is meant to win, and so does an exact path or another expression.
+        let rivals: [Overlap] = overlaps(of: index) { route in
+            route.priority == rule.priority && route.servesContent && route.pathType == .prefix
+                && route.match.path == nil
+        }
+        for overlap in rivals where isLaxer(overlap.route, than: index) {
+            guard let path = request(in: overlap, wonBy: overlap.route)?.path else { continue }
             return (
-                "does not apply to \(path): route \(routes[other].label) is more specific and lacks its access rules",
+                "does not apply to \(path): route \(routes[overlap.route].label) is more specific and lacks its access rules",
                 "add priority: \(rule.priority + 1) to the route that should win"
             )
         }
@@ -200,24 +257,8 @@ extension Route {
         }
         return expressions
     }
+}
 
-    /// Returns a path that `rule` matches, but that goes to this route because of its longer prefix or narrower host.
-    fileprivate func path(matching regex: LinearRegex, takenFrom rule: Route) -> String? {
-        guard pathType == .prefix, rule.pathType == .prefix, match.path == nil else { return nil }
-        let shared = hosts.filter { host in rule.hosts.contains { $0 == .any || $0.covers(host) } }
-        if shared.isEmpty { return nil }
-        let hasNarrowerHost = !shared.allSatisfy(rule.hosts.contains)
-        for own in paths.map(PathPattern.init) {
-            for others in rule.paths.map(PathPattern.init) {
-                let (depth, ruleDepth) = (own.prefixSegments.count, others.prefixSegments.count)
-                let overlaps = zip(own.prefixSegments, others.prefixSegments).allSatisfy {
-                    $0 == $1 || $1.parameterName != nil
-                }
-                let wins = depth > ruleDepth || hasNarrowerHost && (depth == ruleDepth || !rule.everyHost)
-                let prefix = ((depth > ruleDepth ? own : others).sample + "/").normalizedPath
-                if overlaps, wins, let path = regex.example(startingWith: prefix) { return path }
-            }
-        }
-        return nil
-    }
+extension RouteKey {
+    fileprivate var depth: Int { PathPattern(path).prefixSegments.count }
 }

@@ -105,17 +105,6 @@ extension PathPattern {
     }
 }
 
-extension HostPattern {
-    /// A host that the pattern matches.
-    var sample: String {
-        switch self {
-        case .exact(let name): name
-        case .wildcard(let suffix): "host.\(suffix)"
-        case .any: "host.invalid"
-        }
-    }
-}
-
 extension Route {
     /// Returns whether this route matches every request for a path of `other`, given that its path at `index`
     /// matches one.

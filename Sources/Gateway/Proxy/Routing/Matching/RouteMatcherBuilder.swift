@@ -102,18 +102,6 @@ struct RouteMatcherBuilder {
     }
 }
 
-extension PathPattern.Segment {
-    /// The literal text as it appears in a normalized request path, or nil for a parameter.
-    var label: [UInt8]? {
-        switch self {
-        case .literal(let text):
-            text.utf8.contains(.percent)
-                ? Array(PathNormalizer.normalizedForm(of: "/" + text).dropFirst()) : Array(text.utf8)
-        case .parameter: nil
-        }
-    }
-}
-
 extension HostPattern {
     func scopes(ofEvery everyHost: Bool) -> [(RouteTrie.HostScope, String)] {
         switch self {

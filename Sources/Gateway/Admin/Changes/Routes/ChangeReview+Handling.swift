@@ -3,7 +3,7 @@ import Posix
 
 extension ChangeReview {
     /// Judges the settings on which the same backends or files have relied so far.
-    mutating func judgeHandling(_ route: Versions<Route>, _ requests: RouteKey) {
+    mutating func judgeHandling(_ route: Versions<Route>, _ requests: NamedRequests) {
         let behavior = route.map(\.behavior)
         let rewrite = behavior.map(\.rewrite)
         if rewrite.differ(in: \.prefix) || rewrite.differ(in: \.path) || rewrite.differ(in: \.host) {
@@ -29,12 +29,12 @@ extension ChangeReview {
                 "caseSensitive: false": route.turnsOff { !$0.isCaseSensitive },
                 "the list of origins": behavior.old.cors != nil && behavior.turnsOn { $0.cors?.origins == .any },
             ])
-        if route.turnsOn(\.precedesRedirects), requests.path == "/" || !behavior.new.auth.isEmpty {
+        if route.turnsOn(\.precedesRedirects), requests.key.path == "/" || !behavior.new.auth.isEmpty {
             harms.append("\(requests) will be served without TLS, instead of redirecting")
         }
     }
 
-    private mutating func judgeFiles(_ files: Versions<RouteFiles>, _ requests: RouteKey) {
+    private mutating func judgeFiles(_ files: Versions<RouteFiles>, _ requests: NamedRequests) {
         if files.differ(in: \.keepsPath) || files.turnsOff({ $0.fallback != nil && !$0.isFallbackError })
             || files.turnsOff(\.followsLinks) || !files.map({ $0.index + $0.extensions }).removed.isEmpty
         {
@@ -48,7 +48,7 @@ extension ChangeReview {
         }
     }
 
-    private mutating func judgeHeaders(_ behavior: Versions<RouteBehavior>, _ requests: RouteKey) {
+    private mutating func judgeHeaders(_ behavior: Versions<RouteBehavior>, _ requests: NamedRequests) {
         let (request, response) = (behavior.map(\.requestHeaders), behavior.map(\.responseHeaders))
         for name in request.lostNames where CredentialMask.suggestsCredential(name) || Self.isEssential(name) {
             harms.append("the backends of \(requests) will no longer get the header \(name)")
@@ -57,7 +57,7 @@ extension ChangeReview {
             harms.append("the clients of \(requests) will no longer get the header \(name)")
         }
         // These headers are usual for a directory of assets, but not for a whole site or a private page.
-        guard requests.isWholeSite || !behavior.new.auth.isEmpty else { return }
+        guard requests.key.isWholeSite || !behavior.new.auth.isEmpty else { return }
         for line in response.map(\.lines).added {
             let replacesCookies: Bool = line.name.lowercased() == "set-cookie" && response.new.set.contains(line)
             guard line.describesContent || line.grantsLifetime || replacesCookies else { continue }
@@ -74,7 +74,7 @@ extension ChangeReview {
         return names.contains { name in pattern.hasSuffix("*") ? name.hasPrefix(pattern.dropLast()) : name == pattern }
     }
 
-    private mutating func judgeCache(_ cache: Versions<CachePolicy>, _ requests: RouteKey) {
+    private mutating func judgeCache(_ cache: Versions<CachePolicy>, _ requests: NamedRequests) {
         let ignores = cache.map { policy -> [Bool] in
             [
                 policy.ignoreCookies == .all, policy.ignoreSetCookie,
@@ -86,14 +86,10 @@ extension ChangeReview {
         }
         // These settings are usual for a directory of assets, but not for a whole site.
         let ignoresMore = ignoresSession || zip(ignores.old, ignores.new).contains { did, does in does && !did }
-        if ignoresMore && requests.isWholeSite || !cache.map(\.key.headers).removed.isEmpty {
+        if ignoresMore && requests.key.isWholeSite || !cache.map(\.key.headers).removed.isEmpty {
             harms.append("the cache of \(requests) will tell fewer requests apart: users may get each other's pages")
         }
     }
-}
-
-extension RouteKey {
-    fileprivate var isWholeSite: Bool { path == "/" && !isExact && match.path == nil }
 }
 
 extension Versions<HeaderEdits> {

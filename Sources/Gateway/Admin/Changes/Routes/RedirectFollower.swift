@@ -1,4 +1,3 @@
-import Configuration
 import HTTP
 import Model
 import Posix
@@ -16,42 +15,27 @@ struct RedirectFollower {
 
     private struct Request {
         var listener: Listener
-        var host: String
         var sample: SampleRequest
 
         var scheme: String { listener.tls == nil ? "http" : "https" }
-        var origin: String { "\(scheme)://\(host):\(listener.port)" }
+        var origin: String { "\(scheme)://\(sample.host):\(listener.port)" }
     }
 
     /// Browsers give up after 20 redirects, but no intended chain is half as long.
     private static let maxRedirects: Int = 10
     private static let maxLocationBytes: Int = 1024
 
-    private let configuration: GatewayConfiguration
-    private let matchesHostsByExpression: Bool
-    /// The routes by their host, and by their path up to its first parameter in lowercase.
-    private var entries: [HostPattern: [String: [RouteLookup.Entry]]] = [:]
+    private let finder: RouteFinder
+    private var configuration: GatewayConfiguration { finder.configuration }
 
-    init(_ configuration: GatewayConfiguration) {
-        self.configuration = configuration
-        matchesHostsByExpression = configuration.routes.contains { $0.match.headers.contains(where: \.testsHost) }
-        for route in configuration.routes {
-            for path in route.paths {
-                let start: String =
-                    "/" + path.prefix { $0 != "{" }.split(separator: "/").joined(separator: "/").lowercased()
-                for host in route.hosts {
-                    let key = RouteKey(host: host, path: path, isExact: route.pathType == .exact, match: route.match)
-                    entries[host, default: [:]][start, default: []].append((key, route))
-                }
-            }
-        }
-    }
+    init(_ finder: RouteFinder) { self.finder = finder }
 
-    /// Returns where the requests end, for each listener that has a route for them.
-    func destinations(of requests: RouteKey) -> [Destination] {
-        let sample = SampleRequest(among: requests)
+    /// Returns where a browser's request ends, for each listener that has a route for it.
+    func destinations(of sample: SampleRequest) -> [Destination] {
+        var browsing: SampleRequest = sample
+        browsing.fields.merge(BrowserRequest.fields) { own, _ in own }
         return configuration.httpListeners.compactMap { listener in
-            let request = Request(listener: listener, host: requests.host.sampleName, sample: sample)
+            let request = Request(listener: listener, sample: browsing)
             return entry(for: request) == nil ? nil : follow(request)
         }
     }
@@ -59,60 +43,43 @@ struct RedirectFollower {
     private func follow(_ first: Request) -> Destination {
         var request: Request = first
         for _ in 0..<Self.maxRedirects {
-            let entry: RouteLookup.Entry? = entry(for: request)
+            let entry: RouteFinder.Choice? = entry(for: request)
             if entry?.route.precedesRedirects != true,
                 let secure = configuration.listeners.first(where: { $0.name == request.listener.redirectTo })
             {
                 request.listener = secure
                 continue
             }
-            guard let entry else { return .unserved(url: request.host + request.sample.path) }
+            guard let entry else { return .unserved(url: request.sample.host + request.sample.path) }
             guard let redirect = entry.route.redirect else {
-                let lostSlash: Bool = request.host == first.host && request.sample.path + "/" == first.sample.path
+                let lostSlash: Bool =
+                    request.sample.host == first.sample.host && request.sample.path + "/" == first.sample.path
                 return lostSlash && entry.route.addsSlashToDirectories ? .loop : .served
             }
             guard !entry.route.mayChangeItsConditions, let url = location(redirect, for: request, from: entry) else {
                 return .served
             }
             let host: String = url.hostPort.host.lowercased()
-            guard host == request.host || isNamed(host) else { return .otherServer(host: host) }
+            guard host == request.sample.host || finder.index.names(host) else { return .otherServer(host: host) }
             guard let listener = listener(for: url) else {
                 // A proxy in front of the gateway may serve the other scheme or port.
                 let proxies: TrustedProxies = request.listener.proxies ?? configuration.clients.proxies
                 return proxies.networks.isEmpty ? .unserved(url: "\(url)") : .served
             }
-            (request.listener, request.host) = (listener, host)
+            (request.listener, request.sample.host) = (listener, host)
             request.sample.path = String(url.target.prefix { $0 != "?" })
-            if !redirect.keepsQuery { request.sample.assumed.query = [] }
+            if !redirect.keepsQuery {
+                for case .parameter(let name) in request.sample.fields.keys {
+                    request.sample.fields[.parameter(name)] = nil
+                }
+            }
             if redirect.status < 307 { request.sample.method = "GET" }
         }
-        // A sample request does not meet conditions on Host, so such a route may end the chain.
-        return matchesHostsByExpression ? .served : .loop
+        return .loop
     }
 
-    private func entry(for request: Request) -> RouteLookup.Entry? {
-        let key = RouteKey(
-            host: .exact(request.host), path: request.sample.path.lowercased(), isExact: true, match: .all)
-        var best: RouteLookup.Entry?
-        for byPath in key.enclosingHosts.compactMap({ entries[$0] }) {
-            let candidates: [RouteLookup.Entry] = key.enclosingPaths.flatMap { start in
-                byPath[start, default: []].sorted { $0.key.path.count > $1.key.path.count }
-            }
-            for entry in candidates where best.map({ RouteLookup.precedes(entry, $0) }) ?? true {
-                let route: Route = entry.route
-                guard route.listeners.isEmpty || route.listeners.contains(request.listener.name),
-                    request.sample.match(PathPattern(entry.key.path), of: route) != nil,
-                    request.sample.meets(route.match)
-                else { continue }
-                best = entry
-            }
-        }
-        return best
-    }
-
-    private func isNamed(_ host: String) -> Bool {
-        let key = RouteKey(host: .exact(host), path: "/", isExact: false, match: .all)
-        return key.enclosingHosts.contains { $0 != .any && entries[$0] != nil }
+    private func entry(for request: Request) -> RouteFinder.Choice? {
+        finder.choice(for: request.sample, on: request.listener.name)
     }
 
     /// A router or a container runtime may map a standard port to the listener's.
@@ -122,19 +89,23 @@ struct RedirectFollower {
         return candidates.first { $0.ports.contains(url.hostPort.port) } ?? (hasStandardPort ? candidates.first : nil)
     }
 
-    private func location(_ redirect: RouteRedirect, for request: Request, from entry: RouteLookup.Entry) -> HTTPURL? {
-        guard let match = request.sample.match(PathPattern(entry.key.path), of: entry.route) else { return nil }
+    private func location(_ redirect: RouteRedirect, for request: Request, from entry: RouteFinder.Choice) -> HTTPURL? {
+        let pattern: PathPattern = PathPattern(entry.route.paths[entry.place.path])
+        let path: String = String(decoding: PathNormalizer.normalizedForm(of: request.sample.path), as: UTF8.self)
+        let segments: [Substring] = Array(path.split(separator: "/", omittingEmptySubsequences: false).dropFirst())
+        let rest: ArraySlice<Substring> = entry.key.isExact ? [] : segments.dropFirst(pattern.prefixSegments.count)
         var location: String = ""
         for part in redirect.to.parts where !location.contains("?") {
             switch part {
             case .text(let text): location += text
             case .variable(.scheme): location += request.scheme
-            case .variable(.host): location += request.host
+            case .variable(.host): location += request.sample.host
             case .variable(.port): location += "\(request.listener.port)"
             case .variable(.path): location += request.sample.path
-            case .variable(.rest): location += match.rest
+            case .variable(.rest): location += rest.map { "/\($0)" }.joined()
             case .capture(let capture) where capture.source == .pathParameter:
-                location += match.parameters[capture.name] ?? ""
+                let index: Int? = pattern.parameters.first { parameter in parameter.name == capture.name }?.index
+                location += index.flatMap { segments.dropFirst($0).first } ?? ""
             case .variable(.query): break
             case .variable, .capture, .secret: return nil
             }
@@ -143,11 +114,6 @@ struct RedirectFollower {
         }
         return HTTPURL(location.hasPrefix("/") ? request.origin + location : location)
     }
-}
-
-extension HostPattern {
-    /// A name that matches the pattern.
-    fileprivate var sampleName: String { description.hasPrefix("*") ? "any" + description.dropFirst() : description }
 }
 
 extension Route {
@@ -163,7 +129,7 @@ extension Route {
     fileprivate var mayChangeItsConditions: Bool {
         if !match.cookies.isEmpty, behavior.responseHeaders.editedNames.contains("set-cookie") { return true }
         if !match.query.isEmpty, redirect?.to.texts.contains(where: { $0.contains("=") }) == true { return true }
-        return !match.headers.allSatisfy { SampleRequest.isSentByBrowsers($0.name) }
+        return !match.headers.allSatisfy { $0.testsHost || BrowserRequest.fields[.header($0.name.lowercased())] != nil }
     }
 }
 

@@ -1,22 +1,22 @@
 import Model
 
 extension ChangeReview {
-    private static let maxFollowedRedirects: Int = 2000
-
-    mutating func judgeRedirects(_ difference: ConfigurationDifference) {
-        let configurations: Versions<GatewayConfiguration> = difference.configurations
-        let changes: [RouteChange] = difference.routes.filter { change in
+    mutating func judgeRedirects(_ context: RouteContext) {
+        let changes: [RouteChange] = context.difference.routes.filter { change in
             change.new?.redirect != nil && change.old?.action != change.new?.action
         }
-        var affected: [RouteKey] = changes.map(\.requests)
-        if configurations.differ(in: \.listeners) {
-            affected += configurations.new.routes.filter { $0.redirect != nil }.flatMap(\.keys)
+        let finders: Versions<RouteFinder> = context.survey.finders
+        let followers: Versions<RedirectFollower> = finders.map(RedirectFollower.init)
+        for change in changes {
+            judge(followers.map { $0.destinations(of: change.sample) }, of: change.requests, wasNamed: change.wasNamed)
         }
-        if affected.isEmpty { return }
-        let followers: Versions<RedirectFollower> = configurations.map { RedirectFollower($0) }
-        let named: Set<RouteKey> = Set(changes.filter(\.wasNamed).map(\.requests))
-        for requests in affected.prefix(Self.maxFollowedRedirects) {
-            judge(followers.map { $0.destinations(of: requests) }, of: requests, wasNamed: named.contains(requests))
+        if context.difference.configurations.differ(in: \.listeners) {
+            for scope in finders.new.index.places(where: { $0.redirect != nil }).map(finders.new.index.scope) {
+                context.survey.sampler.search(within: [scope]) { request in
+                    judge(followers.map { $0.destinations(of: request) }, of: scope.key, wasNamed: false)
+                    return []
+                }
+            }
         }
         for change in changes where change.wasNamed {
             guard let old = change.old?.redirect, let new = change.new?.redirect else { continue }
@@ -33,7 +33,9 @@ extension ChangeReview {
         let wasServed: Bool = destinations.old.contains(.served)
         for destination in destinations.new where !destinations.old.contains(destination) {
             switch destination {
-            case .loop: harms.append("\(requests) will redirect in a loop")
+            case .loop:
+                let text: String = "\(requests) will redirect in a loop"
+                if wasServed { dangers.append(text) } else { harms.append(text) }
             case .unserved(let url):
                 let text: String = "\(requests) will redirect to \(url), which is not served"
                 if wasServed { harms.append(text) } else { warnings.append(text) }

@@ -1,0 +1,124 @@
+import Model
+
+/// What a change does to the routing of requests, as the router of each version has answered.
+package struct RouteDifference: Sendable {
+    /// One entry for each pair of routes between which requests move.
+    package private(set) var changes: [RouteChange] = []
+    /// The hosts, paths and conditions that only one version has a route for.
+    private(set) var keys: Versions<[RouteKey]>
+    /// The added keys that win no request.
+    private(set) var idleKeys: Set<RouteKey> = []
+    /// The edits of routes that win no request now, but may do so after the next change.
+    private(set) var idleEdits: [(key: RouteKey, route: Versions<Route>)] = []
+    /// The scopes that are new, or compete differently.
+    let movedScopes: [RouteScope]
+    /// False if the budget has not sufficed, so that changes may be missing.
+    package private(set) var isComplete: Bool = true
+
+    init(_ survey: RouteSurvey) {
+        let edited: EditedRoutes = EditedRoutes(survey.finders.map(\.configuration))
+        var search: ChangeSearch = ChangeSearch(survey)
+        for listener in survey.listeners { search.run(edited, on: listener) }
+        changes = search.changes
+        movedScopes = edited.moved.new
+        isComplete = !survey.budget.isExhausted
+        let moved: Versions<[RouteKey]> = edited.moved.map { scopes in scopes.map(\.key) }
+        // Another route may have the same key, with another priority or other listeners.
+        let kept: Set<RouteKey> = Set(changes.filter(\.isEdit).map(\.requests))
+        keys = Versions(moved.removed, moved.added).map { keys in keys.filter { key in !kept.contains(key) } }
+        guard isComplete else { return }
+        idleKeys = Set(keys.new).subtracting(changes.compactMap(\.choices.new?.key))
+        idleEdits = edited.modified.filter { edit in !kept.contains(edit.scope.key) }.map { ($0.scope.key, $0.route) }
+    }
+}
+
+/// Looks for requests that the two routers treat differently: within each edited route, and within each of its overlaps.
+private struct ChangeSearch {
+    private struct Outcome: Hashable {
+        let places: [RouteIndex.Place?]
+        let refusals: [Bool]
+    }
+
+    private(set) var changes: [RouteChange] = []
+    private let survey: RouteSurvey
+    /// Whether a third route can decide between two others, as one does that hides a route of its own file.
+    private let hasThirdParties: Bool
+    private var outcomes: Set<Outcome> = []
+    private var seenOnListener: Set<Outcome> = []
+
+    private lazy var grantedAreas: RouteIndex = RouteIndex(
+        [survey.finders.old.grantedAreas, survey.finders.new.grantedAreas], within: survey.budget)
+
+    init(_ survey: RouteSurvey) {
+        self.survey = survey
+        hasThirdParties = [survey.finders.old, survey.finders.new].map(\.configuration.routesByFile).contains { files in
+            files.count > 1 || files[0].routes.contains(where: \.everyHost)
+        }
+    }
+
+    mutating func run(_ edited: EditedRoutes, on listener: Versions<Listener>) {
+        seenOnListener = []
+        let indices: Versions<RouteIndex> = survey.finders.map(\.index)
+        for scope in edited.moved.old { explore(scope, against: [indices.new], on: listener) }
+        for scope in edited.moved.new { explore(scope, against: [indices.old], on: listener) }
+        for scope in changedAreas + scopesTied(to: listener) {
+            explore(scope, against: [indices.old, indices.new], on: listener)
+        }
+        for edit in edited.modified { sample([edit.scope], on: listener) }
+    }
+
+    /// The areas that a part gains or loses.
+    private var changedAreas: [RouteScope] {
+        let areas: Versions<[Route]> = survey.finders.map(\.grantedAreas)
+        return (areas.removed + areas.added).flatMap(\.scopes)
+    }
+
+    /// Unedited routes matter if the clients of a port arrive at another listener.
+    private func scopesTied(to listener: Versions<Listener>) -> [RouteScope] {
+        guard listener.differ(in: \.name) || listener.differ(in: \.redirectTo) else { return [] }
+        return survey.finders.new.configuration.routes.filter { route in !route.listeners.isEmpty }.flatMap(\.scopes)
+    }
+
+    private mutating func explore(_ scope: RouteScope, against rivals: [RouteIndex], on listener: Versions<Listener>) {
+        sample([scope], on: listener)
+        for rival in scopes(in: rivals, overlapping: scope.key) where rival != scope {
+            deepen([scope, rival], at: scope.key.intersection(rival.key), on: listener)
+        }
+    }
+
+    /// Samples an overlap. If that shows something new, a further route may turn it into yet another change.
+    private mutating func deepen(_ met: [RouteScope], at overlap: RouteKey, on listener: Versions<Listener>) {
+        guard sample(met, on: listener), hasThirdParties else { return }
+        let indices: [RouteIndex] = [survey.finders.old.index, survey.finders.new.index]
+        for third in scopes(in: indices, overlapping: overlap) where !met.contains(third) {
+            let narrower: RouteKey = overlap.intersection(third.key)
+            if narrower != overlap { deepen(met + [third], at: narrower, on: listener) }
+        }
+    }
+
+    private mutating func scopes(in indices: [RouteIndex], overlapping key: RouteKey) -> [RouteScope] {
+        var seen: Set<RouteScope> = []
+        return (indices + [grantedAreas]).flatMap { index in index.places(overlapping: key).map(index.scope) }
+            .filter { scope in seen.insert(scope).inserted }
+    }
+
+    /// Returns whether a request within all the scopes has shown a change that was not known on this listener.
+    @discardableResult
+    private mutating func sample(_ met: [RouteScope], on listener: Versions<Listener>) -> Bool {
+        var isNew: Bool = false
+        survey.sampler.search(within: met) { [survey] request in
+            let choices: Versions<RouteFinder.Choice?> = survey.choices(for: request, on: listener)
+            let outcome: Outcome = Outcome(
+                places: [choices.old?.place, choices.new?.place],
+                refusals: [choices.old?.guardedBy != nil, choices.new?.guardedBy != nil])
+            if !survey.budget.isExhausted, seenOnListener.insert(outcome).inserted,
+                let change = RouteChange(choices, of: request, on: listener.map { $0.redirectTo ?? $0.name })
+            {
+                isNew = true
+                if outcomes.insert(outcome).inserted { changes.append(change) }
+            }
+            return choices.scopes
+        }
+        return isNew
+    }
+}

@@ -117,17 +117,17 @@ let package = Package(
             links: ["z", "zstd", "brotlienc", "brotlidec", "brotlicommon"], settings: strict),
         gateway("Configuration", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIPModel"]),
         gateway("State", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIPModel"]),
+        gateway("YAML", uses: ["Model", "CYAML"], links: ["yaml"]),
         gateway(
             "Control",
-            uses: ["HTTP", "Model", "State", "CLinux", "COpenSSL", "CYAML", "Posix", "Raft", "TLS", "VirtualIPModel"],
-            links: ["yaml"]),
+            uses: ["HTTP", "Model", "State", "YAML", "CLinux", "COpenSSL", "Posix", "Raft", "TLS", "VirtualIPModel"]),
         gateway(
             "Admin",
             uses: [
                 "HTTP", "Model", "Configuration", "State", "CCompression", "CLinux", "Dashboard", "Posix", "Raft",
                 "TLS", "VirtualIPConnections", "VirtualIPModel",
             ], links: ["z"]),
-        gateway("Convert", uses: ["Configuration", "HTTP", "Model", "Posix"], settings: unoptimised),
+        gateway("Convert", uses: ["Configuration", "HTTP", "Model", "YAML", "Posix"], settings: unoptimised),
         gateway("Node", uses: gatewayModules + ["CLinux", "VirtualIP", "Raft", "TLS", "Posix"]),
         .target(
             name: "gwnode",

@@ -1,4 +1,4 @@
-/* LibYAML parses kubeconfig files. */
+/* LibYAML parses kubeconfig files and OpenAPI documents. */
 #ifndef GWNODE_CYAML_SHIM_H
 #define GWNODE_CYAML_SHIM_H
 

@@ -109,7 +109,7 @@ extension Schema where Value == HeaderEdits {
 
 extension HeaderEdits {
     /// Returns true if the gateway does not itself interpret or set this request header, so that a route may edit it.
-    static func isEditableInRequests(_ name: String) -> Bool {
+    package static func isEditableInRequests(_ name: String) -> Bool {
         switch KnownField.named(name) {
         case .unknown, .proxyAsserted: true
         case .host, .connection, .contentLength, .transferEncoding, .te, .trailer, .upgrade, .http2Settings, .expect,

@@ -14,10 +14,10 @@ package struct JSON5Parser {
     private var offset = 0
 
     /// Parses a JSON5 document, which must contain exactly one value.
-    package static func parse(_ bytes: [UInt8]) throws(JSON5SyntaxError) -> JSON5Value {
-        guard bytes.count <= Limit.bytes else {
+    package static func parse(_ bytes: [UInt8], maxBytes: Int = Limit.bytes) throws(JSON5SyntaxError) -> JSON5Value {
+        guard bytes.count <= maxBytes else {
             throw JSON5SyntaxError(
-                offset: 0, message: "the file has \(bytes.count) bytes", hint: "at most \(Limit.bytes) are allowed")
+                offset: 0, message: "the file has \(bytes.count) bytes", hint: "at most \(maxBytes) are allowed")
         }
         if let encoding = WideTextEncoding(of: bytes) {
             throw JSON5SyntaxError(

@@ -78,7 +78,7 @@ import Testing
         ("certificate-authority: ca.crt, insecure-skip-tls-verify: true", "", "both a CA and"),
         ("proxy-url: 'socks5://eva:hunter2@proxy'", "", "must start with http://"),
         ("", "token: [hunter2", "line 2 is not valid YAML"),
-        ("extensions: &a [*a]", "", "nested too deeply"),
+        ("extensions: &a [*a]", "", "within the value that it names"),
     ])
     func explainsWhatItCannotUse(cluster: String, user: String, message: String) {
         let error = #expect(throws: KubernetesError.self) { try load(kubeconfig(cluster: cluster, user: user)) }

@@ -210,7 +210,8 @@ let package = Package(
         gatewayTests("Control"),
         gatewayTests("Admin"),
         .testTarget(
-            name: "ConvertTests", dependencies: ["Configuration", "Convert", "Model"], path: "Tests/Unit/Convert",
+            name: "ConvertTests", dependencies: ["Configuration", "Convert", "Model", "Proxy"],
+            path: "Tests/Unit/Convert",
             swiftSettings: smallTest),
         .testTarget(
             name: "NodeTests", dependencies: gatewayModules + ["Node", "Ports", "Raft", "TLS", "Posix", "VirtualIP"],

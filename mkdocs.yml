@@ -43,6 +43,7 @@ nav:
       - start/containers.md
       - start/coming-from.md
       - start/convert.md
+      - start/openapi.md
   - Traffic:
       - traffic/listeners.md
       - traffic/routes.md

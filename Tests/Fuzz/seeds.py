@@ -192,6 +192,7 @@ def main():
             "client-identity": IDENTITIES, "route-tests": route_tests(),
             "tunnel-handover": tunnel_handovers(), "guard-messages": guard_messages(),
             "convert": [path.read_bytes() for path in (pathlib.Path(__file__).parents[1] / "Corpus/convert").iterdir()],
+            "openapi": [path.read_bytes() for path in (pathlib.Path(__file__).parents[1] / "Corpus/openapi").iterdir()],
             "configuration": [path.read_bytes() for path in (pathlib.Path(__file__).parents[2] / "cluster-configs").rglob("*.json5")],
             "fastcgi": fastcgi_responses(), "records": RECORDS, "jwt": TOKENS, "client-hello": [client_hello(name) for name in ("db.Example.org", None)]}
     if target not in ("request", "response", "chunked"):

@@ -2,18 +2,20 @@ import Configuration
 import Model
 import Posix
 
-/// The gateway file that does what some files of HAProxy, nginx and keepalived do.
+/// The gateway file that does what some files of HAProxy, nginx and keepalived do, or the part for an OpenAPI document.
 package struct Conversion {
     package let gatewayFile: String
     /// Every directive of the input, in its order, with its outcome.
     package let directives: [Directive]
     package let commands: [String]
     package let nodeFileKeys: [String]
+    /// The lines that a part needs in the main file.
+    package let mainFileKeys: [String]
     /// The lines of the drop-in that the systemd service needs.
     package let serviceDropIn: [String]
     /// What the user has to arrange besides running the commands.
     package let reminders: [String]
-    /// The gateway file as the nodes will read it, except for the text of error pages. Nil if it is incomplete.
+    /// The gateway file as the nodes will read it, except for the text of error pages. Nil if it is invalid.
     package let loaded: LoadedConfiguration<GatewayConfiguration>?
 
     package var isComplete: Bool { !directives.contains { $0.outcome == .unconverted } }
@@ -62,6 +64,7 @@ package struct Conversion {
         loaded = hasMarks ? nil : validated
         commands = draft.setup.steps
         nodeFileKeys = draft.setup.nodeFileKeys
+        mainFileKeys = []
         let prerequisites = Prerequisites(draft)
         serviceDropIn = prerequisites.dropIn(group: input.group)
         reminders = prerequisites.reminders

@@ -8,7 +8,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case clientIdentity = "client-identity"
     case http2Frontend = "http2-frontend"
     case http2Backend = "http2-backend"
-    case records, probes, dns, jwt, json5, configuration, regex, convert
+    case records, probes, dns, jwt, json5, configuration, regex, convert, openapi
     case routeTests = "route-tests"
     case frames, log, snapshot
     case stateCommands = "state-commands"
@@ -37,6 +37,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
         case .regex: fuzzRegex(input)
         case .convert: fuzzConvert(input)
         case .routeTests: fuzzRouteTests(input)
+        case .openapi: fuzzOpenAPI(input)
         case .frames: fuzzFrames(input)
         case .log: fuzzLog(input)
         case .snapshot: fuzzSnapshot(input)

@@ -236,6 +236,8 @@ private let stale = AdminServices.Consistency.stale
 
     private static let refused: [(String, String)] = [
         ("statsu", "unknown command \"statsu\"; did you mean status?"),
+        ("convert a --auth b=key --backend-checks b", "--auth and --backend-checks can name each scheme only once"),
+        ("convert a --part main", "--part cannot be main, because the output is a part"),
         (
             "reload",
             "unknown command \"reload\"; use `gwnode config apply FILE` for a gateway file or `gwnode upgrade` for a "

@@ -21,10 +21,12 @@ package struct ConfigurationDifference: Sendable {
     /// - Parameter steps: The `WorkBudget` for finding the changes of routes, and again for judging them.
     package init(
         _ configurations: Versions<GatewayConfiguration>, _ states: Versions<ClusterState>,
-        router: any SampleRouter.Type, steps: Int = WorkBudget.standardSteps
+        router: any SampleRouter.Type, steps: Int? = nil
     ) {
         self.configurations = configurations
         self.states = states
+        let steps: Int =
+            steps ?? max(WorkBudget.steps(for: configurations.old), WorkBudget.steps(for: configurations.new))
         (self.router, self.steps) = (router, steps)
         routing = RouteDifference(RouteSurvey(configurations, router, steps: steps))
         let upstreams = configurations.map { configuration in

@@ -123,7 +123,7 @@ import Testing
         let configurations = try ["path: '/a', AUTH", "path: '/a', AUTH; host: 'a.test', AUTH"].map {
             try AssembledConfiguration(ConfigurationFile.stored(["main": Self.file($0)])).merged
         }
-        for (steps, failures) in [(1, 1), (WorkBudget.standardSteps, 0)] {
+        for (steps, failures) in [(1, 1), (10_000, 0)] {
             let difference = ConfigurationDifference(
                 Versions(configurations[0], configurations[1]), Versions(ClusterState(), ClusterState()),
                 router: StandaloneRouteMatcher.self, steps: steps)

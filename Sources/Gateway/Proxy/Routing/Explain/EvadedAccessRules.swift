@@ -12,7 +12,9 @@ package struct EvadedAccessRule: Sendable {
 }
 
 extension GatewayConfiguration {
-    package var evadedAccessRules: [EvadedAccessRule] { evadedAccessRules(within: WorkBudget()) }
+    package var evadedAccessRules: [EvadedAccessRule] {
+        evadedAccessRules(within: WorkBudget(steps: WorkBudget.steps(for: self)))
+    }
 
     package func evadedAccessRules(within budget: WorkBudget) -> [EvadedAccessRule] {
         var check: AccessRuleCheck = AccessRuleCheck(self, budget)

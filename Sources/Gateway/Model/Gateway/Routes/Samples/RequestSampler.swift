@@ -104,7 +104,7 @@ package final class RequestSampler {
         let required: [TextPattern] = met.map(pattern) + [TextPattern(pieces: [.expression(expression(syntax.form))])]
         let search: TextSearch = TextSearch(
             matching: required, avoiding: failed.map(pattern), in: syntax.alphabet)
-        return search.shortestText(within: budget)
+        return search.text(within: budget)
     }
 
     private func pattern(of clause: RequestClause) -> TextPattern {

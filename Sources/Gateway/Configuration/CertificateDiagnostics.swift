@@ -17,6 +17,8 @@ package struct CertificateDiagnostics: Sendable {
     /// The names in the usable certificate files of each TLS listener, by the listener's name.
     package fileprivate(set) var certifiedNames: [String: [String]] = [:]
 
+    package init() {}
+
     fileprivate mutating func add(_ problem: String, isAlreadyInUse: Bool) {
         if isAlreadyInUse { warnings.append(problem) } else { problems.append(problem) }
     }
@@ -67,6 +69,17 @@ extension GatewayConfiguration {
             }
         }
         return diagnostics
+    }
+
+    /// Returns whether `certificateDiagnostics` reads only what it also reads for `other`. Whole settings are compared,
+    /// so that a new key with a path cannot be forgotten.
+    package func hasOnlyTLSSettings(of other: GatewayConfiguration) -> Bool {
+        let clients: Set<TLSClientSettings> = Set(other.upstreams.flatMap(\.tlsSettings).map(\.settings))
+        let servers: [ListenerTLS] = other.listeners.compactMap(\.tls)
+        return clients.isSuperset(of: upstreams.flatMap(\.tlsSettings).map(\.settings))
+            && listeners.compactMap(\.tls).allSatisfy { tls in
+                servers.contains { known in known.settings == tls.settings && known.acme == tls.acme }
+            }
     }
 }
 

@@ -36,6 +36,8 @@ final class NodeContext: Sendable {
     let renewals = SharedRegistrationRenewals()
     let encryptionKeys = EncryptionKeyInbox()
     let problems: SharedProblemState = SharedProblemState()
+    /// Runs the work for preview tokens. One thread bounds the processor time that they can take.
+    let previews: DiskThreadPool = DiskThreadPool(maxThreads: 1, maxQueuedJobs: 32)
 
     init(
         configuration: NodeConfiguration, configPath: String, seed: SeedConfiguration?, isUpgrade: Bool,

@@ -42,7 +42,7 @@ struct ConfigShowCommand: Command {
         let text = json ?? String(decoding: response.body, as: UTF8.self)
         Terminal.write(Terminal.isInteractive ? Self.escapingControls(text) : text)
         if let tag = response.entityTag { Terminal.writeNotice("revision \(printable(tag.filter { $0 != "\"" }))") }
-        if revision == nil, part == nil { try printOmissions(client) }
+        if revision == nil, part == nil { printOmissions(client) }
     }
 
     /// Another team may have written the text, so it must not control the terminal.
@@ -51,8 +51,8 @@ struct ConfigShowCommand: Command {
     }
 
     /// Tells the user about parts and self-registered backends, which do not appear in the text of the main file.
-    private func printOmissions(_ client: ClusterAdminClient) throws(CommandError) {
-        let count = try client.status(.stale).upstreams.flatMap(\.backends).count { $0.registration != nil }
+    private func printOmissions(_ client: ClusterAdminClient) {
+        let count = (try? client.status(.stale))?.upstreams.flatMap(\.backends).count { $0.registration != nil } ?? 0
         if count > 0 {
             Terminal.writeNotice("not shown: \(counted(count, "registered backend")); see `gwnode backend list`")
         }

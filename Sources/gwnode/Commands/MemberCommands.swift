@@ -75,11 +75,7 @@ struct MembersAddCommand: Command {
         let before: StatusDocument = try client.status()
         try client.send(.put("/v1/members/\(id)", json: document))
         let after: StatusDocument = try client.status()
-        if before.featureLevel == Int(FeatureLevel.ofPreviousRelease.rawValue),
-            after.featureLevel != before.featureLevel
-        {
-            Terminal.writeNotice("warning: \(Release.wayBackNotice(for: ClusterTrust.announcementRequirement.feature))")
-        }
+        ClusterTrust.announcementRequirement.warnIfWayBackEnded(from: before, to: after)
         let name = printable(document.name)
         let futureRole = document.votes ? "becomes a voter once it has started and caught up" : "stays a learner"
         Terminal.write("\(name) (\(id)) was added to the cluster; it \(futureRole)\n")

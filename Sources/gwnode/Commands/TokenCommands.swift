@@ -8,8 +8,8 @@ struct TokensCreateCommand: Command {
     static let syntax = CommandSyntax(
         name: "tokens create", section: .tokens, operands: "NAME", operandCount: 1...1,
         options: OptionSyntax.access + [
-            .value("--role", "ROLE", "read, register, operate, configure or admin."),
-            .list("--part", "NAME", "Limit the role configure to this part. Repeatable."),
+            .value("--role", "ROLE", "read, register, operate, preview, configure or admin."),
+            .list("--part", "NAME", "Limit the role configure or preview to this part. Repeatable."),
             .list("--upstream", "NAME", "Limit the role register to this upstream. Repeatable."),
             .value("--expires", "DURATION", "Lifetime, such as 12h or 90d. Default: unlimited."),
             .value("--directory", "DIR", "Write the token to DIR/NAME.token and the CA to DIR/NAME-ca.crt."),
@@ -20,17 +20,20 @@ struct TokensCreateCommand: Command {
             Prints the nodes' addresses, the CA and, on the last line, the token, which is shown only once.
 
             read sees the status, metrics and dashboard. register adds backends that register themselves. operate also \
-            reads, and drains, purges, sets route weights and moves the leader. configure can do all of that and change \
-            the configuration. admin can do everything.
+            reads, and drains, purges, sets route weights and moves the leader. preview reads the configuration and \
+            makes dry runs, for pull requests. configure can do all of that and change the configuration. admin can do \
+            everything.
             """,
         examples: [
             ("gwnode tokens create prometheus --role read", "A token for monitoring"),
             ("gwnode tokens create shop-ci --role configure --part shop", "A token that changes only the part shop"),
+            ("gwnode tokens create pull-requests --role preview", "A token that shows what a file would change"),
         ])
 
     private let options: CommonOptions
     private let name: String
     private let request: TokenRequestDocument
+    private let levelRequirement: FeatureLevelRequirement?
     private let directory: String?
 
     init(_ arguments: ParsedArguments) throws(UsageError) {
@@ -41,7 +44,7 @@ struct TokensCreateCommand: Command {
         request = TokenRequestDocument(
             role: role, parts: arguments.items("--part"), upstreams: arguments.items("--upstream"),
             ttlSeconds: lifetime.map { Int($0.count / Nanoseconds.seconds(1).count) })
-        do { _ = (try request.grant(), try request.lifetime()) } catch {
+        do { (levelRequirement, _) = (try request.grant().levelRequirement, try request.lifetime()) } catch {
             throw UsageError("\(error.message); \(error.hint)")
         }
         (options, name, directory) = (try .init(arguments), arguments.operands[0], arguments.value("--directory"))
@@ -50,7 +53,12 @@ struct TokensCreateCommand: Command {
     func run() throws(CommandError) {
         let client = try options.access.makeClient()
         if let directory { try CommandError.wrap { () throws(SystemError) in try makeDirectories(directory) } }
+        let before: StatusDocument? = levelRequirement == nil ? nil : try client.status()
         let created = try client.send(expecting: NewTokenDocument.self, .post(path(of: name), json: request))
+        // The token is shown only once, so a missing status must not end the command.
+        if let before, let after = try? client.status() {
+            levelRequirement?.warnIfWayBackEnded(from: before, to: after)
+        }
         var files: (token: String, authority: String)?
         if let directory { files = try save(created, as: "\(directory)/\(name)") }
         options.format.write(created, or: lines(about: created, files: files).map { printable($0) + "\n" }.joined())

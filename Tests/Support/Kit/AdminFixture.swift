@@ -56,6 +56,7 @@ final class FakeNode: AdminServices {
 
     let storage = Lock(FakeStorage())
     let laggingNodes = Lock<[String]>([])
+    let refusesPreviews = Lock(false)
     let reasonForNotReady = Lock<String?>(nil)
     /// The cluster view that event stream subscribers receive.
     let view = Lock(Sample.view)
@@ -84,6 +85,12 @@ final class FakeNode: AdminServices {
     func servedFiles() -> AssembledConfiguration? { nil }
     func remoteAccess() -> RemoteAccessDocument { RemoteAccessDocument(addresses: [], authority: nil) }
     func flush() {}
+    func queuePreview(_ work: @escaping @Sendable () -> Void) -> Bool {
+        if refusesPreviews.withLock({ $0 }) { return false }
+        work()
+        return true
+    }
+
     func waitUntilInForce(_ completion: @escaping @Sendable ([String]) -> Void) {
         completion(laggingNodes.withLock { $0 })
     }

@@ -93,6 +93,50 @@ extension ClusterTests {
             _ = try succeed(cluster, ["events", "--admin", "\(remote)"] + files)
         }
 
+        /// Each step is repeated with a `configure` token, which shows that the file does make a node act.
+        @Test func aPreviewTokenMakesNoNodeConnectReadOrDecrypt() throws {
+            let cluster = try TestCluster(nodes: 1, backends: 1)
+            let backend = try PageBackend()
+            defer { backend.stop() }
+            let (file, secret) = ("\(cluster.directory)/gateway-next.json5", "\(cluster.directory)/secret")
+            try replaceFile(secret, with: Array("caf\u{e9}".utf8))
+            _ = try succeed(cluster, ["secrets", "set", "word", "--file", secret])
+            for role in ["preview", "configure"] {
+                _ = try succeed(cluster, ["tokens", "create", role, "--role", role, "--directory", cluster.directory])
+            }
+            func run(as role: String, _ arguments: String...) throws -> (status: Int32, output: String) {
+                try cluster.run(arguments + ["--token-file", "\(cluster.directory)/\(role).token"])
+            }
+            func dryRuns(upstream: String, route: String = "") throws -> (preview: String, count: Int, real: String) {
+                let text = cluster.gatewayFile()
+                    .replacing("routes: [", with: "routes: [{ path: '/new', upstream: 'new', \(route) }, ")
+                    .replacing("upstreams: [", with: "upstreams: [{ name: 'new', \(upstream) }, ")
+                try replaceFile(file, with: Array(text.utf8))
+                let preview = try run(as: "preview", "config", "apply", file, "--dry-run")
+                #expect(preview.status == 0, "\(preview.output)")
+                let count = backend.requests(for: "/page/plain")
+                return (preview.output, count, try run(as: "configure", "config", "apply", file, "--dry-run").output)
+            }
+            let backends = "backends: ['\(backend.address)']"
+
+            let probed = try dryRuns(upstream: backends + ", health: { type: 'http', path: '/page/plain' }")
+            #expect(probed.preview.contains("does not try the backends of new"), "\(probed)")
+            #expect(probed.count == 0 && backend.requests(for: "/page/plain") > 0, "\(probed)")
+            #expect(try run(as: "preview", "config", "diff", file).output.contains("/page/plain"))
+            #expect(try run(as: "preview", "explain", "--file", file, "http://a/new").status == 0)
+            #expect(try run(as: "preview", "config", "show").status == 0)
+            let refused = try run(as: "preview", "config", "apply", file, "--yes")
+            #expect(refused.status == 1 && refused.output.contains("has only the role preview"), "\(refused.output)")
+
+            let read = try dryRuns(upstream: backends + ", tls: { caFile: '\(cluster.directory)/absent.pem' }")
+            #expect(read.preview.contains("TLS files") && !read.preview.contains("absent.pem"), "\(read)")
+            #expect(read.real.contains("absent.pem"), "\(read)")
+
+            let opened = try dryRuns(upstream: backends, route: "requestHeaders: { set: { Word: '${secret:word}' } }")
+            #expect(opened.preview.contains("the values of secrets"), "\(opened)")
+            #expect(opened.real.contains("printable ASCII"), "\(opened)")
+        }
+
         @Test func weightedUpstreamAsksForTheWeightOption() throws {
             let cluster = try TestCluster(nodes: 1, backends: 1)
             let (status, output) = try cluster.runWithRetries(["backend", "add", "weighted", "127.0.0.1:2"])

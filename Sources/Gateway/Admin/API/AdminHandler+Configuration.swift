@@ -97,7 +97,7 @@ extension AdminHandler {
                 return PlannedChange(upload: upload) { .json($0) }
             }
         }
-        guard upload.involvesParts else { return run(respond) }
+        guard upload.involvesParts, !options.isDryRun else { return run(respond) }
         edits.run { done in
             run { response in
                 respond(response)
@@ -214,6 +214,7 @@ extension ConfigurationUpload {
     fileprivate func made(by principal: AdminPrincipal) -> ConfigurationUpload {
         var upload = self
         (upload.author, upload.needsGrant) = (principal.author, principal.grant.parts != nil)
+        upload.isUntrusted = principal.grant.role == .preview
         return upload
     }
 }

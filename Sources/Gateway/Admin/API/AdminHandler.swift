@@ -32,7 +32,8 @@ package struct AdminHandler: Sendable {
     /// need not be read.
     package func checkAdmission(_ head: AdminRequest) -> AdminRequestReader.Admission {
         do throws(ParsedAdminOperation.Rejection) {
-            return try access.admit(head, at: .now()).principal == nil ? .publicEndpoint : .authenticated
+            guard let principal = try access.admit(head, at: .now()).principal else { return .publicEndpoint }
+            return principal.grant.role == .preview ? .preview : .authenticated
         } catch {
             log.recordRefusal(of: head, error.response)
             return .refused(error.response)
@@ -130,6 +131,8 @@ package struct AdminHandler: Sendable {
             services.transferLeadership(LeadershipTransferRequest(to: target, author: author, at: .now())) {
                 respond(Self.response(accepting: $0))
             }
+        case .configuration(let operation) where principal.grant.role == .preview:
+            servePreview(operation, for: principal, options, respond)
         case .configuration(let operation): serve(operation, for: principal, options, respond)
         case .events(let sequence, let consistency):
             services.readState(consistency) { result in

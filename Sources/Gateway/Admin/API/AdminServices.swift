@@ -36,6 +36,8 @@ package protocol AdminServices: AdminAccessServices {
 
     /// Validates and reviews the files, and commits them unless their `options` forbid it.
     func apply(_ upload: ConfigurationUpload, _ completion: @escaping AdminCompletion<AppliedConfiguration>)
+    /// Runs work for a preview token where no other client waits for it. Returns false if too much is waiting.
+    func queuePreview(_ work: @escaping @Sendable () -> Void) -> Bool
     /// Returns the files that this node serves, so that they need not be parsed again.
     func servedFiles() -> AssembledConfiguration?
     /// Returns the TLS contexts that this node serves, by the listener's name.

@@ -55,7 +55,8 @@ package struct AdminAccessControl: Sendable {
         let principal = try authenticate(request, at: now)
         let requirement = operation.requiredAccess
         let part = parameters["part"] ?? request.query["part"]
-        guard requirement.isMet(by: principal.grant, upstream: parameters["upstream"], part: part)
+        let isDryRun: Bool = (try? ParsedAdminOperation.reviewOptions(request))?.isDryRun == true
+        guard requirement.isMet(by: principal.grant, upstream: parameters["upstream"], part: part, isDryRun: isDryRun)
         else { throw Self.forbidden(requirement, for: principal) }
         return Admission(operation: operation, parameters: parameters, principal: principal)
     }

@@ -31,11 +31,12 @@ package struct TokenRequestDocument: Codable, Equatable, Sendable {
         switch (role, parts, upstreams) {
         case (_, nil, nil): return .role(role)
         case (.configure, let parts?, nil): return .parts(try Self.scopes(parts, "part"))
+        case (.preview, let parts?, nil): return .previewedParts(try Self.scopes(parts, "part"))
         case (.register, nil, let upstreams?): return .upstreams(try Self.scopes(upstreams, "upstream"))
         case _:
             throw Problem(
                 message: "the role \(role) cannot be limited in this way",
-                hint: "limit the role configure to parts, or the role register to upstreams")
+                hint: "limit the role configure or preview to parts, or the role register to upstreams")
         }
     }
 
@@ -70,7 +71,7 @@ extension TokenRequestDocument: JSONSchemaAnnotated {
         }
         let lifetimes = NamedAdminTokens.Limit.lifetimeSeconds
         return [
-            "parts": names("Limits the role configure to these parts."),
+            "parts": names("Limits the role configure or preview to these parts."),
             "upstreams": names("Limits the role register to these upstreams."),
             "ttlSeconds": [
                 "description": "The token's lifetime. Default: it does not expire.",
@@ -85,7 +86,7 @@ extension TokenRequestDocument: JSONSchemaAnnotated {
             "additionalProperties": .boolean(false),
             "anyOf": [
                 ["properties": ["parts": absent, "upstreams": absent]],
-                ["properties": ["role": ["const": "configure"], "upstreams": absent]],
+                ["properties": ["role": ["enum": ["configure", "preview"]], "upstreams": absent]],
                 ["properties": ["role": ["const": "register"], "parts": absent]],
             ],
         ]

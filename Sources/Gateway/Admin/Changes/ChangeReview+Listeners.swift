@@ -102,7 +102,7 @@ extension ChangeReview {
         if tls.settings.clientCertificates?.isRequiredForAllHosts == true {
             harms.append("port \(listener.port) will redirect to \(target.name), which requires client certificates")
         }
-        guard tls.settings.certificateDirectory == nil else { return }
+        guard tls.settings.certificateDirectory == nil, !difference.hasUnopenedFiles else { return }
         let certificates: [CertificateSummary] = difference.certificates[target.name]?.new ?? []
         let served: Set<HostPattern> = Set(configurations.old.routes(of: listener).flatMap(\.hosts))
         let redirected: [HostPattern] = configurations.new.routes(of: target).filter { !$0.precedesRedirects }.flatMap(

@@ -11,6 +11,8 @@ package struct ConfigurationDifference: Sendable {
     /// The certificates of the listeners whose list of them changes, by the new name of the listener.
     package var certificates: [String: Versions<[CertificateSummary]>] = [:]
     var featureEndingWayBack: String?
+    /// Whether the client may not have TLS files and sockets opened, so that `certificates` is empty.
+    package var hasUnopenedFiles: Bool = false
     package let routing: RouteDifference
     let upstreams: Versions<[String: Upstream]>
     /// The upstreams that are new or edited.

@@ -28,6 +28,8 @@ package struct AdminRequestReader {
         case publicEndpoint
         /// The client has presented the credentials that the server requires, if any.
         case authenticated
+        /// The client has a preview token, which strangers may hold. Its connection is evicted like one without a token.
+        case preview
     }
 
     package typealias AdmissionCheck = (AdminRequest) -> Admission
@@ -102,7 +104,7 @@ package struct AdminRequestReader {
         request.clientKind = kind
         switch checkAdmission(request) {
         case .authenticated: isAuthenticated = true
-        case .publicEndpoint: break
+        case .publicEndpoint, .preview: break
         // Fail here only if the rejected request has a body, which must not be read. Without a body, the request
         // handler produces the same error response and the connection can stay open.
         case .refused(let refusal): if bodyBytes > 0 { return refusal.withInstance(path) }

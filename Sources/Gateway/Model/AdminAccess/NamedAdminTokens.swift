@@ -73,6 +73,10 @@ package struct AdminTokenChange: Equatable, Sendable {
         self.author = author.truncated(toBytes: GatewayLimits.nameBytes)
         self.at = at
     }
+
+    package var levelRequirement: FeatureLevelRequirement? {
+        if case .create(let token) = change { token.grant.levelRequirement } else { nil }
+    }
 }
 
 package enum AdminTokenChangeRefusal: Equatable, Sendable, CustomStringConvertible {

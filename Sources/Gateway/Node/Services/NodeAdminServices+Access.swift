@@ -16,7 +16,8 @@ extension NodeAdminServices {
 
     func changeAdminToken(_ change: AdminTokenChange, _ completion: @escaping AdminCompletion<Void>) {
         retryingConflicts(completion) { completion in
-            commit(.changeAdminToken(change)) { result in
+            propose(.changeAdminToken(change), needing: change.levelRequirement, by: change.author) { outcome in
+                let result: Result<Void, AdminError> = outcome.failingIfRefused.map { _ in }
                 guard case .failure(.refused(.tooMany)) = result else { return completion(result) }
                 revokeExpiredToken(by: change.author) { revocation in
                     // Reporting a conflict repeats the creation.

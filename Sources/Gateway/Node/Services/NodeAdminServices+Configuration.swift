@@ -33,6 +33,7 @@ extension NodeAdminServices {
             return completion(.failure(error))
         }
         let files = upload.files.map { (name: $0.displayName, configuration: proposal.ownSettings(of: $0)) }
+        if upload.isUntrusted { return completion(preview(proposal, files, warnings: warnings)) }
         checkSecrets(of: files, orFail: completion) { [proposal, warnings] in
             let difference = self.difference(of: proposal)
             let isStarted = probe(difference, for: upload.options.request) { report in
@@ -86,10 +87,12 @@ extension NodeAdminServices {
         }
     }
 
-    private func difference(of proposal: ConfigurationProposal) -> ConfigurationDifference {
+    func difference(of proposal: ConfigurationProposal) -> ConfigurationDifference {
         let state = proposal.upload.baseState ?? view.current?.state ?? ClusterState()
         var difference = proposal.difference(
             from: state, reusing: dataPlane.files, router: StandaloneRouteMatcher.self, at: .now())
+        difference.hasUnopenedFiles = !mayOpenFiles(of: proposal)
+        if difference.hasUnopenedFiles { return difference }
         let redirected: [Versions<Listener>] = difference.listeners.filter {
             $0.differ(in: \.redirectTo) || $0.differ(in: \.redirectCertifiedTo)
         }
@@ -121,6 +124,7 @@ extension NodeAdminServices {
         var (errors, warnings) = (added.map(\.description), kept.map(\.description) + proposal.warnings)
         let coverage: CertificateCoverage = dataPlane.withState { $0.certificateCoverage }
         var certifiedNames: [String: [String]] = coverage.names
+        let opensFiles: Bool = mayOpenFiles(of: proposal)
         for (file, loaded) in proposal.files {
             let configuration = loaded.value
             var own = proposal.ownSettings(of: file)
@@ -144,7 +148,7 @@ extension NodeAdminServices {
                     conflicts += configuration.anycastConflicts(withUnrouted: unroutedMembers)
                 }
             }
-            let certificates = own.certificateDiagnostics(replacing: served)
+            let certificates = opensFiles ? own.certificateDiagnostics(replacing: served) : CertificateDiagnostics()
             for listener in own.listeners where file.name == PartName.main {
                 certifiedNames[listener.name] =
                     certificates.certifiedNames[listener.name, default: []] + storedNames(of: listener)
@@ -154,14 +158,15 @@ extension NodeAdminServices {
                 (certificates.problems + conflicts).map { "\(file.displayName): \($0)" } + paths.new.map(\.description)
             let findings =
                 certificates.warnings + configuration.unreachableRouteWarnings
-                + configuration.strippedRateLimitHeaderWarnings + node.warnings(about: configuration)
+                + configuration.strippedRateLimitHeaderWarnings
+                + (opensFiles ? node.warnings(about: configuration) : [])
                 + node.refusedFileRoots(of: configuration)
             warnings += findings.map { upload.files.count > 1 ? "\(file.displayName): \($0)" : $0 }
             warnings += peersWithoutPrograms(of: configuration)
             warnings += paths.known.map(\.description)
         }
         guard errors.isEmpty else { throw .invalid(errors) }
-        if !node.isWitness {
+        if !node.isWitness, opensFiles {
             warnings += CertificateCoverage(of: proposal.assembled.merged, names: certifiedNames).warnings(
                 replacing: coverage)
         }

@@ -92,10 +92,14 @@ extension NodeAdminServices {
         commit(conditional(.changeSecrets(SecretChange(change, author: author, at: .now())), on: precondition), done)
     }
 
-    /// Returns the problems with a configuration's secrets and stored certificates, by this node's local state.
-    private func secretProblems(in configuration: GatewayConfiguration, file: String) -> [String] {
-        let state = view.current?.state ?? ClusterState()
-        return state.secretProblems(in: configuration, dataPlane.keyring).map { "\(file): \($0)" }
+    /// Returns the problems with the files' secrets and stored certificates.
+    func secretProblems(
+        of files: [(name: String, configuration: GatewayConfiguration)], in state: ClusterState?,
+        _ keyring: EncryptionKeyring
+    ) -> [String] {
+        files.flatMap { file in
+            (state ?? ClusterState()).secretProblems(in: file.configuration, keyring).map { "\(file.name): \($0)" }
+        }
     }
 
     /// Calls `body` if the cluster has the secrets and stored certificates that a configuration needs.
@@ -103,12 +107,10 @@ extension NodeAdminServices {
         of files: [(name: String, configuration: GatewayConfiguration)],
         orFail completion: @escaping AdminCompletion<Value>, _ body: @escaping @Sendable () -> Void
     ) {
-        if files.allSatisfy({ secretProblems(in: $0.configuration, file: $0.name).isEmpty }) { return body() }
+        if secretProblems(of: files, in: view.current?.state, dataPlane.keyring).isEmpty { return body() }
         // A secret that was just set through another node may not have arrived yet.
         withCurrentState(orFail: completion) { state in
-            let problems = files.flatMap { file in
-                state.secretProblems(in: file.configuration, dataPlane.keyring).map { "\(file.name): \($0)" }
-            }
+            let problems = secretProblems(of: files, in: state, dataPlane.keyring)
             if problems.isEmpty { body() } else { completion(.failure(.invalid(problems))) }
         }
     }

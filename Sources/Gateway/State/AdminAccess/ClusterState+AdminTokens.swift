@@ -1,7 +1,10 @@
 import Model
+import Posix
 
 extension ClusterState {
     mutating func apply(_ change: AdminTokenChange) -> StateCommandOutcome {
+        // The level is raised before such a change is proposed. Checking it here keeps every snapshot readable.
+        if let requirement = change.levelRequirement, level < requirement.level { return .refused(.belowLevel) }
         switch change.change {
         case .create(let token):
             if let existing = adminTokens.entries[token.name] {

@@ -8,6 +8,7 @@ extension AdminGrant: BinaryCodable {
         case 1: self = .role(try reader.readEnum("role"))
         case 2: self = .upstreams(try reader.readScopes())
         case 3: self = .parts(try reader.readScopes())
+        case 4: self = .previewedParts(try reader.readScopes())
         case _: throw .invalid(label: "grant", offset: offset)
         }
     }
@@ -22,6 +23,9 @@ extension AdminGrant: BinaryCodable {
             writer.write(list: names) { $0.write($1) }
         case .parts(let names):
             writer.write(UInt8(3))
+            writer.write(list: names) { $0.write($1) }
+        case .previewedParts(let names):
+            writer.write(UInt8(4))
             writer.write(list: names) { $0.write($1) }
         }
     }

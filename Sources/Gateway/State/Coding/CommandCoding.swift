@@ -26,7 +26,8 @@ extension ClusterStateCommand {
         case .updateProblems: ProblemHistory.level
         case .signOut, .importConsumers: .third
         case .changeSecrets: .third
-        case .changeAdminToken, .changeKubernetesEndpoints: .third
+        case .changeAdminToken(let change): change.levelRequirement?.level ?? .third
+        case .changeKubernetesEndpoints: .third
         case .setStickySecret, .changeResolvedBackends, .changeConsumer, .changeIssuerKeys:
             .second
         case .changeCertificates(let change): change.change.requiredLevel

@@ -147,6 +147,7 @@ CALLS = [
     ("removeConsumer", "/v1/consumers/mobile", None, {}, 404),
     ("getAccess", "/v1/access", None, {}, 200),
     ("createToken", "/v1/tokens/ci", {"role": "configure", "parts": ["shop"], "ttlSeconds": 60}, {}, 200),
+    ("createToken", "/v1/tokens/pulls", {"role": "preview", "parts": ["shop"]}, {}, 200),
     ("createToken", "/v1/tokens/ci", {"role": "read"}, {}, 409),
     ("createToken", "/v1/tokens/ci", {"role": "read", "parts": ["shop"]}, {}, 400),
     ("listTokens", "/v1/tokens", None, {}, 200),

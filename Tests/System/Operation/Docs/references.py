@@ -139,7 +139,7 @@ def api_tables(openapi: dict[str, Any]) -> str:
         for method in sorted(operations, key=["get", "post", "put", "delete"].index):
             operation = operations[method]
             role = re.sub(r"^Needs (the role )?|( for the whole cluster)?\.$", "", operation["description"])
-            role = re.sub(r"\b(read|register|operate|configure|admin)\b", r"`\1`", role)
+            role = re.sub(r"\b(read|register|operate|preview|configure|admin)\b", r"`\1`", role)
             query = [one["name"] for one in operation.get("parameters", []) if one["in"] == "query"]
             summary = operation["summary"] + (f" Query: {code(query)}." if query else "")
             sections[operation["tags"][0].capitalize()].append([f"`{method.upper()} {path}`", role, summary])

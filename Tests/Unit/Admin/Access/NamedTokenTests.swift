@@ -47,7 +47,7 @@ import Testing
         #"{"role": "root"}"#, #"{"role": "configure", "parts": []}"#, #"{"role": "read", "parts": ["a"]}"#,
         #"{"role": "register", "upstreams": [""]}"#, #"{"role": "configure", "upstreams": ["a"]}"#,
         #"{"role": "read", "ttlSeconds": 0}"#, #"{"role": "read", "ttlSeconds": 9000000000000000000}"#,
-        #"{"role": "configure", "part": "shop"}"#, "",
+        #"{"role": "configure", "part": "shop"}"#, #"{"role": "preview", "upstreams": ["a"]}"#, "",
     ])
     func invalidRequestMakesNoToken(body: String) throws {
         let admin = try api.makeToken("anna", .role(.admin))
@@ -93,7 +93,10 @@ import Testing
         var state = ClusterState()
         let time = WallTime(millisecondsSince1970: 5)
         _ = state.apply(.raiseLevel(.third, author: "anna", at: time))
-        let grants = AdminRole.allCases.map(AdminGrant.role) + [.parts(["a", "b"]), .upstreams(["c"])]
+        let grants =
+            AdminRole.allCases.filter { $0 != .preview }.map(AdminGrant.role) + [
+                .parts(["a", "b"]), .upstreams(["c"]),
+            ]
         let creations = grants.enumerated().map { index, grant in
             AdminTokenChange.Change.create(
                 NamedAdminToken(

@@ -18,6 +18,9 @@ struct AdminAccessFixture {
         let token = NamedAdminToken(
             name: name, grant: grant, key: StoredAPIKey(secret, at: .now()), expiresAt: expiresAt)
         let change = AdminTokenChange(.create(token), author: "test", at: .now())
+        if let level = grant.levelRequirement?.level {
+            _ = node.storage.withLock { $0.state.apply(.raiseLevel(level, author: "test", at: .now())) }
+        }
         try #require(node.storage.withLock { $0.state.apply(.changeAdminToken(change)) } == .applied)
         return secret.text
     }

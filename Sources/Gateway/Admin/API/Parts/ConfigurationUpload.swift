@@ -19,6 +19,8 @@ package struct ConfigurationUpload: Sendable {
     package var message: String
     /// Whether the client's token is limited to parts, so that it may change only a part with a grant.
     package var needsGrant = false
+    /// Whether the client has a preview token, so that the nodes must try, read and decrypt nothing that the files name.
+    package var isUntrusted: Bool = false
     package var options = ReviewOptions()
     /// The revision whose modes and selections a rollback restores.
     package var restoredRevision: ConfigurationRevision?

@@ -94,6 +94,7 @@ nav:
       - operate/operations.md
       - operate/changes.md
       - operate/route-tests.md
+      - operate/deploy-from-ci.md
       - operate/service.md
       - operate/dashboard.md
       - operate/notifications.md

@@ -70,6 +70,7 @@ import Testing
             ])
         let head = try #require(document.head)
         #expect(head.first == "GET /users?a=1 HTTP/1.1")
+        #expect(head.allSatisfy { $0 == printable($0) && !$0.hasPrefix("X-Request-Id") })
         #expect(head.contains("X-Path: /v1/users") && head.contains("X-Env: b") && !head.contains("X-Debug: 1"))
         #expect(document.route == "api" && document.index == 0 && document.upstream == "a" && document.status == nil)
     }

@@ -13,6 +13,7 @@ final class ExplainedGateway {
     let hostsOfLostCertificates: [String: CertifiedHosts]
     let upstreams: [String: Upstream]
     let rateLimits: [String: RateLimit]
+    let tracing: CompiledTracingPolicy
     private(set) lazy var matcher: StandaloneRouteMatcher = StandaloneRouteMatcher(
         routes, rateLimits: configuration.rateLimits, providers: configuration.authProviders,
         grants: configuration.partGrants)
@@ -31,12 +32,15 @@ final class ExplainedGateway {
         routes = configuration.routes
         upstreams = Dictionary(configuration.upstreams.map { ($0.name, $0) }) { first, _ in first }
         rateLimits = Dictionary(configuration.rateLimits.map { ($0.name, $0) }) { first, _ in first }
+        tracing = CompiledTracingPolicy(configuration.tracing)
         var start: Int = 0
         for file in configuration.routesByFile {
             fileStarts[file.name] = start
             start += file.routes.count
         }
     }
+
+    deinit { tracing.deallocate() }
 
     func indexInFile(ofRoute index: Int) -> Int { index - fileStarts[routes[index].part ?? PartName.main, default: 0] }
 

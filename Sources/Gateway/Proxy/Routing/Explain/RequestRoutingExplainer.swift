@@ -41,7 +41,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
         usableBackends: (String) -> [String]
     ) {
         (self.gateway, self.assumed) = (gateway, assumed)
-        headers = request.headers(as: assumed, in: gateway.configuration, arena)
+        headers = request.headers(as: assumed, in: gateway, arena)
         buffer = .allocate(byteCount: Self.bufferSize, alignment: 16)
         defer { buffer.deallocate() }
         guard let listener = listener(for: request) else { return }

@@ -5,15 +5,14 @@ import TLS
 
 extension SyntheticRequest {
     /// Returns the headers as a backend would get them from the client that `assumed` describes, before a route edits
-    /// them. The result is valid for as long as the request and the arena.
-    func headers(as assumed: RequestToExplain, in configuration: GatewayConfiguration, _ arena: MemoryArena)
+    /// them. The result is valid for as long as the request, the gateway and the arena.
+    func headers(as assumed: RequestToExplain, in gateway: ExplainedGateway, _ arena: MemoryArena)
         -> BackendRequestHeaders
     {
-        let tracing: CompiledTracingPolicy = CompiledTracingPolicy(configuration.tracing)
-        defer { tracing.deallocate() }
+        let configuration: GatewayConfiguration = gateway.configuration
         let listener: Listener? = listener(in: configuration)
         let plain: BackendRequestHeaders = headers(
-            from: assumed.client, listener?.proxies ?? configuration.clients.proxies, tracing: tracing)
+            from: assumed.client, listener?.proxies ?? configuration.clients.proxies, tracing: gateway.tracing)
         // A client sends its certificate only if the listener asks for one.
         guard let certificate = assumed.certificate, let settings = listener?.tls?.settings.clientCertificates,
             ClientCertificatePolicy(settings).covers(name: serverName)

@@ -28,33 +28,35 @@ struct ConfigurationFileArguments {
         let expanded = try paths.map(ExpandedFile.init(reading:))
         let files = try named(expanded)
         if part == nil { try FileOwnership(files).refuseStrayFiles(client) }
-        let parts = zip(files.map(\.name), expanded).filter { name, file in name != PartName.main && file.hasReferences
-        }
-        if parts.isEmpty { return files }
-        let given = files.first { $0.name == PartName.main }
-        let main = if let given { Optional(Array(given.source.utf8)) } else { try client.mainFileUnlessForbidden() }
-        let confinements = main.map(ReferenceConfinement.byPart(inMainFile:))
-        for (name, file) in parts {
-            // Only a part's own token cannot read the main file.
-            try file.checkReferences(confinements == nil ? .ownEnvironment : confinements?[name])
-        }
+        try checkReferences(of: files, in: expanded, mainFileInForce: client.mainFileUnlessForbidden)
         return files
     }
 
     /// Reads a whole configuration, which must include the main file.
     func readWithoutCluster() throws(CommandError) -> [ConfigurationFile] {
         let expanded: [ExpandedFile] = try paths.map(ExpandedFile.init(reading:))
-        guard let main = expanded.first(where: { Self.isMainFile($0.bytes) }) else {
+        guard expanded.contains(where: { Self.isMainFile($0.bytes) }) else {
             throw CommandError(.failure, "none of these files has listeners; add the main file, such as gateway.json5")
         }
         let files: [ConfigurationFile] = try named(expanded)
-        let withReferences: [(ConfigurationFile, ExpandedFile)] = zip(files, expanded).filter { file, text in
-            file.name != PartName.main && text.hasReferences
-        }
-        if withReferences.isEmpty { return files }
-        let confinements: [String: ReferenceConfinement] = ReferenceConfinement.byPart(inMainFile: main.bytes)
-        for (file, text) in withReferences { try text.checkReferences(confinements[file.name]) }
+        try FileOwnership(files).refuseStrayFiles(mainFileInForce: [])
+        try checkReferences(of: files, in: expanded) { nil }
         return files
+    }
+
+    private func checkReferences(
+        of files: [ConfigurationFile], in expanded: [ExpandedFile], mainFileInForce: () throws(CommandError) -> [UInt8]?
+    ) throws(CommandError) {
+        let parts = zip(files.map(\.name), expanded).filter { name, file in name != PartName.main && file.hasReferences
+        }
+        if parts.isEmpty { return }
+        let given = files.first { $0.name == PartName.main }
+        let main = if let given { Optional(Array(given.source.utf8)) } else { try mainFileInForce() }
+        let confinements = main.map(ReferenceConfinement.byPart(inMainFile:))
+        for (name, file) in parts {
+            // Only a part's own token cannot read the main file.
+            try file.checkReferences(confinements == nil ? .ownEnvironment : confinements?[name])
+        }
     }
 
     private func named(_ expanded: [ExpandedFile]) throws(CommandError) -> [ConfigurationFile] {

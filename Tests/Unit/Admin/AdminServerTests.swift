@@ -160,8 +160,8 @@ import Testing
     }
 
     @Test func drainWaitsUnlessToldNotTo() throws {
-        for query in ["", "?wait=true", "?wait=false"] {
-            #expect(try put("/v1/members/2/drain\(query)", "").hasPrefix("HTTP/1.1 202 "))
+        for query in ["", "&wait=true", "&wait=false"] {
+            #expect(try put("/v1/members/2/drain?confirm=true\(query)", "").hasPrefix("HTTP/1.1 202 "))
         }
         #expect(try put("/v1/members/2/drain?wait=1h", "").hasPrefix("HTTP/1.1 400 "))
         let id = NodeID(2)
@@ -249,7 +249,8 @@ import Testing
 
     @Test func backendModesAreSet() throws {
         let path = "/v1/backends/app/10.0.0.1%3A80"
-        #expect(try put(path, #"{"mode": "draining"}"#).contains("\"mode\" : \"draining\""))
+        #expect(try put(path, #"{"mode": "draining"}"#).hasPrefix("HTTP/1.1 409 "), "it is the last backend")
+        #expect(try put(path + "?confirm=true", #"{"mode": "draining"}"#).contains("\"mode\" : \"draining\""))
         #expect(node.storage.withLock { $0.modes[FakeNode.backend] } == .draining)
         #expect(try put(path, #"{"mode": "sleeping"}"#).hasPrefix("HTTP/1.1 400 "))
         #expect(try put(path, "[[[[").hasPrefix("HTTP/1.1 400 "))

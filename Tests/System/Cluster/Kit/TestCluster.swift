@@ -330,7 +330,7 @@ final class TestCluster {
         let algorithms = ["round-robin", "random", "weighted", "least-connections", "ip-hash"]
         let upstreams = algorithms.map { algorithm in
             let list = backends.enumerated().map { index, backend in
-                let weight = algorithm == "weighted" ? ", weight: \(5 - 2 * index)" : ""
+                let weight = algorithm == "weighted" ? ", weight: \(max(1, 5 - 2 * index))" : ""
                 return "{ address: \"\(backend.address)\"\(weight) }"
             }.joined(separator: ", ")
             return """

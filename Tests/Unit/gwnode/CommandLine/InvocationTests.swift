@@ -29,7 +29,7 @@ extension Equatable {
 
 private let neutralValues: [any Equatable & Sendable] = [
     false, [String](), AdminClientOptions(addresses: nil, configPath: nil), OutputFormat.table,
-    AdminServices.Consistency.linearizable,
+    AdminServices.Consistency.linearizable, ReviewOptions(),
 ]
 
 /// Returns the fields of a command and of its groups of options, except those that are nil or neutral. Reflection lets

@@ -35,7 +35,8 @@ package final class YAMLParser {
 
     package init(_ bytes: [UInt8]) throws(YAMLError) {
         text = .allocate(capacity: max(bytes.count, 1))
-        _ = text.initialize(fromContentsOf: bytes)
+        text.initialize(repeating: 0)
+        _ = text.update(fromContentsOf: bytes)
         guard yaml_parser_initialize(parser) == 1, let start = text.baseAddress else {
             throw error("does not fit into memory")
         }
@@ -182,10 +183,21 @@ package final class YAMLParser {
     private var syntaxError: YAMLError {
         let problem: String = parser.pointee.problem.map { String(cString: $0) } ?? "out of memory"
         guard parser.pointee.error == YAML_READER_ERROR else {
-            return YAMLError(line: parser.pointee.problem_mark.line + 1, problem: "is not valid YAML: \(problem)")
+            let line: Int = parser.pointee.problem_mark.line + 1
+            let hint: String = isIndentedWithTab(line) ? "; indent with spaces, not with tabs" : ""
+            return YAMLError(line: line, problem: "is not valid YAML: \(problem)\(hint)")
         }
         let lineFeeds: Int = text.prefix(parser.pointee.problem_offset).count { $0 == UInt8(ascii: "\n") }
         return YAMLError(line: lineFeeds + 1, problem: "is not printable text in UTF-8: \(problem)")
+    }
+
+    private func isIndentedWithTab(_ line: Int) -> Bool {
+        var lineFeeds: Int = 0
+        let rest: Slice<UnsafeMutableBufferPointer<UInt8>> = text.drop { byte in
+            defer { if byte == UInt8(ascii: "\n") { lineFeeds += 1 } }
+            return lineFeeds < line - 1
+        }
+        return rest.first { byte in byte != UInt8(ascii: " ") } == UInt8(ascii: "\t")
     }
 
     private func error(_ problem: String) -> YAMLError { YAMLError(line: line, problem: problem) }

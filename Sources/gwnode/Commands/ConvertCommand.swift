@@ -101,7 +101,12 @@ struct ConvertCommand: Command {
             let limit: Int = paths.count == 1 ? Conversion.maxOpenAPIBytes : SourceReader.maxBytes
             let bytes: [UInt8] = try CommandLineFileIO.read(path, limit: limit)
             let name: String = CommandLineFileIO.displayName(of: path)
-            if openAPI != nil || Conversion.isOpenAPI(bytes) { return (try convert(openAPI: bytes, name), .openAPI) }
+            if openAPI != nil || path.hasSuffix(".json") || Conversion.isOpenAPI(bytes) {
+                return (try convert(openAPI: bytes, name), .openAPI)
+            }
+            guard bytes.count <= SourceReader.maxBytes else {
+                throw CommandError(.failure, "\(name) exceeds \(SourceReader.maxBytes >> 20) MiB; convert it in parts")
+            }
             files.append(SourceFile(path: name, bytes: bytes))
         }
         let conversion = try CommandError.wrap { () throws(SourceError) in try Conversion(files, access: FileAccess()) }

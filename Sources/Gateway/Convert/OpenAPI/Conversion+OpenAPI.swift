@@ -69,7 +69,7 @@ extension Conversion {
         var lines: [String] = []
         let open: Int = document.operations.count { operation in operation.access.isOpen }
         if open > 0 {
-            lines.append("The gateway asks for no credentials in \(open) of \(document.operations.count) operations.")
+            lines.append("The part asks for no credentials in \(open) of \(document.operations.count) operations.")
         }
         if options.hosts.isEmpty { lines.append(hostReminder(for: document.server)) }
         if !document.security.consumerSchemes.isEmpty {

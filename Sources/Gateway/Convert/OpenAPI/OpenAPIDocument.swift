@@ -13,7 +13,7 @@ struct OpenAPIOperation {
     let method: String
     let location: OpenAPILocation
     let access: OpenAPIAccess
-    /// The `operationId`, or else the method and the path.
+    /// The `operationId` if a route's name can be made from it, or else the method and the path.
     let identifier: String
     let summary: String?
     let source: Directive
@@ -37,10 +37,9 @@ struct OpenAPIDocument {
     private(set) var operations: [OpenAPIOperation] = []
     /// The paths that have no operation.
     private(set) var emptyLocations: [OpenAPILocation] = []
-    /// The prefixes below which the API lies.
-    private(set) var prefixes: [OpenAPILocation] = []
     /// The first line of each field that OpenAPI does not define.
     private(set) var unknownFields: [String: Int] = [:]
+    private var prefixFinder: OpenAPIPrefixes = OpenAPIPrefixes()
     private let reader: OpenAPIReader
     private let options: OpenAPIOptions
     private var defaultSecurity: JSON5Value?
@@ -54,7 +53,8 @@ struct OpenAPIDocument {
         name = try Self.name(of: root, options, reader)
         server = try Self.server(of: root, options, reader)
         security = OpenAPISecurity(try Self.schemes(of: root, reader), name: name, options, reader)
-        defaultSecurity = root["security"]
+        // At the top, an empty list says no more than an absent one.
+        defaultSecurity = root["security"].flatMap { list in list.content == .array([]) ? nil : list }
         try checkFields(of: root, among: Self.rootFields)
         if let paths = root["paths"] {
             for field in try reader.object(paths, "paths").fields where !field.name.hasPrefix("x-") {
@@ -67,6 +67,9 @@ struct OpenAPIDocument {
                 at: reader.root.offset, "the document has no security scheme \(quoted(scheme)); correct the option")
         }
     }
+
+    /// The prefixes below which the API lies.
+    var prefixes: [OpenAPILocation] { prefixFinder.all }
 
     private static func checkVersion(of root: OpenAPIObject, _ reader: OpenAPIReader) throws(SourceError) {
         if let swagger = root["swagger"], root["openapi"] == nil {
@@ -153,10 +156,12 @@ struct OpenAPIDocument {
             ["\(method) \(path.name.truncated(toBytes: 120))"], at: reader.line(at: field.offset)
         ).used()
         for note in translation.notes + notes(on: path.name, ownServer) { source.report(note) }
+        let identifier: String = try reader.text("operationId", in: object) ?? ""
         operations.append(
             OpenAPIOperation(
                 method: method, location: location, access: translation.access,
-                identifier: try reader.text("operationId", in: object) ?? field.name + path.name,
+                identifier: identifier.utf8.contains(where: \.isASCIILetterOrDigit)
+                    ? identifier : field.name + path.name,
                 summary: try reader.text("summary", in: object), source: source))
     }
 
@@ -178,12 +183,9 @@ struct OpenAPIDocument {
             template = try OpenAPIPath(own.basePath + path.name.prefix { $0 != "?" && $0 != "#" })
         } catch { throw reader.error(at: path.offset, "\(error)") }
         try reader.spend(template.segments.count, at: path.offset)
-        // Without a base path, the API leaves the host's other first segments to other files.
-        let depth: Int = max(1, own.basePath.utf8.count { byte in byte == .slash })
-        if template.segments[0].texts != [""] {
-            prefixes.append(OpenAPILocation(host: host, path: template.prefix(depth)))
-        }
-        return OpenAPILocation(host: host, path: template)
+        let location: OpenAPILocation = OpenAPILocation(host: host, path: template)
+        prefixFinder.add(location, baseDepth: own.basePath.utf8.count { byte in byte == .slash })
+        return location
     }
 
     private func notes(on path: String, _ own: OpenAPIServer) -> [String] {

@@ -43,7 +43,7 @@ struct OpenAPIPart {
                 for: group)
         }
         try append("    // Other paths, which another file's route might otherwise pass to the backend unchecked.")
-        try add(["respond": ["status": 404]], for: document.prefixes.distinct)
+        try add(["respond": ["status": 404]], for: document.prefixes)
         try append("  ],\n}")
     }
 

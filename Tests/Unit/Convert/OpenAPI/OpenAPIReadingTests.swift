@@ -77,6 +77,7 @@ struct OpenAPIReadingTests {
         ("servers: [{ url: 'https://{a}' }]", #"2: the server's variable "a" has no default"#),
         ("servers: [{ url: a.example/v1 }]", "2: this server's url is neither"),
         ("paths: {}", "1: paths has no operation"), ("a: b: c", "2: this line is not valid YAML"),
+        ("x-a:\n\tb: c", "3: this line is not valid YAML: found character that cannot start any token; indent with"),
         ("x-a: &a [*a]", "2: this line has an alias"), ("---\na: b", "3: this line starts a second document"),
         ("x-a: { <<: {}, <<: {} }", "2: this line repeats <<"), ("x-a: \u{1}", "2: this line is not printable"),
         ("x-a: " + String(repeating: "[", count: 100), "2: this line is nested deeper"),

@@ -39,6 +39,13 @@ struct OpenAPIRoutingTests {
         #expect(try api.outcome("GET", other) != "open")
     }
 
+    @Test func claimsOnlyThePrefixThatPathsShare() throws {
+        let api = try ConvertedAPI(paths: "/api/v2/a: { get: { operationId: 一覧 } }", "/api/v2/b/{id}: { get: {} }")
+        #expect(try api.route("GET", "/api/v2/a")?.name == "get-api-v2-a")
+        #expect(try api.outcome("GET", "/api/v2/a.json") == "404")
+        #expect(try api.outcome("GET", "/api/v1/a") == "no route")
+    }
+
     @Test func prefersTheLongerAffix() throws {
         let api = try ConvertedAPI(
             paths: "/{a}.gz: { get: { operationId: gz } }", "/{a}.tar.gz: { get: { operationId: tar } }")

@@ -61,6 +61,7 @@ struct OpenAPISecurityTests {
         let api = try ConvertedAPI(
             """
             info: { title: "Pet Store!" }
+            security: []
             servers: [{ url: "https://a.example/v1" }]
             paths:
               /a: { get: { security: [{ oauth: [read] }, { header: [] }] }, put: { security: [] }, post: {} }

@@ -47,7 +47,10 @@ struct RouteMatcher {
         if let host = best, let other = everyHostMatch(request, fields, preferring: isPreferred),
             (other.pointee.priority, other.pointee.pathRank) > (host.pointee.priority, host.pointee.pathRank)
         {
-            return (other, host.pointee.hostRank)
+            // A route without a host can still have a higher priority than both.
+            best = other
+            if let anyHostRoot { search(anyHostRoot, from: 0, request, fields, isPreferred, &best) }
+            return best.map { winner in (winner, winner == other ? host.pointee.hostRank : winner.pointee.hostRank) }
         }
         if let anyHostRoot { search(anyHostRoot, from: 0, request, fields, isPreferred, &best) }
         return best.map { ($0, $0.pointee.hostRank) }

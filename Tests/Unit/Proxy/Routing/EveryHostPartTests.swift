@@ -53,6 +53,15 @@ import Testing
         #expect(files.displacedRoutes.map(\.label) == ["p/deep", "r/r"])
     }
 
+    @Test func aPriorityOutranksEveryHostOnAllHosts() throws {
+        let main = """
+            { listeners: [{ name: 'web', port: 80 }], routes: [{ host: 'shop.test', respond: {} },
+              { everyHost: true, path: '/a', respond: {} }, { path: '/a/b', priority: 1, respond: {} }] }
+            """
+        let files = try AssembledConfiguration(ConfigurationFile.stored(["main": main]))
+        #expect(try ["/", "/a", "/a/b"].map { try match($0, in: files)?.route } == [0, 1, 2])
+    }
+
     @Test func anOverriddenRouteStillProtectsThePartsBackends() throws {
         #expect(try match("/A/b", in: assemble("path: '/a'"))?.conflict?.route == 2)
     }

@@ -125,7 +125,7 @@ private let gatewayFile = """
         ("forwardTo: 'db'", "forwardTo: 'idle'", "sends port 5432 to idle"),
         ("'blog.test'", "'blgo.test'", "removes host blog.test"),
         ("'/v1'", "'/v2'", "go to upstream app instead of upstream api"),
-        ("'/admin'", "'/admn'", "removes authentication from shop.test/admin"),
+        ("'/admin'", "'/admn'", "shop.test/admin will go to the route shop.test/, which lacks"),
         ("'/.git'", "'/git'", "the route that refuses shop.test/.git"),
         ("ROUTE", "{ path: '/', priority: 1, upstream: 'app' },", "blog.test/ will go to upstream app"),
         ("ROUTE", "{ host: 'shop.test', path: '/admin/export', upstream: 'app' },", "lacks the access rules"),
@@ -155,7 +155,7 @@ private let gatewayFile = """
         ("SHOP", "timeouts: { response: '30ms' }", "to 30ms"),
         ("TOP", "routeDefaults: { auth: ['key'] },", "refuse clients without credentials"),
         ("TOP", "clients: { limits: { connectionsPerAddress: 1 } },", "connections per address"),
-        ("'10.1.0.0/16'", "", "admit every client"),
+        ("'10.1.0.0/16'", "", "admit clients that it refuses"),
         ("'10.1.0.0/16'", "'10.1.0.0/24'", "refuse the clients in 10.1.0.0/16"),
         ("'group:staff'", "'group:staf'", "refuse the consumers group:staff"),
         ("rewrite: { replacePrefix: '/' },", "", "other paths"),
@@ -290,7 +290,7 @@ private let gatewayFile = """
 
     @Test func aHiddenRouteIsNotCalledRemoved() throws {
         let effects = try review("ROUTE", "{ host: 'shop.test', priority: 1, respond: { status: 503 } },").effects
-        #expect(effects.contains("sends route shop.test/v1 to a fixed 503 response instead of upstream api"))
+        #expect(effects.contains { $0.hasSuffix("shop.test/v1 to a fixed 503 response instead of upstream api") })
         #expect(!effects.contains { $0.hasPrefix("removes") })
     }
 

@@ -143,6 +143,6 @@ import Testing
         ),
     ])
     func aNewHostNeedsTheRulesOfItsWildcardOrPath(old: String, new: String) throws {
-        #expect(try harms(old, new).contains { $0.contains("will not apply to the new host") })
+        #expect(try harms(old, new).contains { $0.contains("access rules") })
     }
 }

@@ -33,7 +33,7 @@ import Testing
         ("path: '/a', AUTH", "path: '/a'", "removes authentication"),
         ("path: '/a', AUTH", "path: '/a', auth: ['key', 'waf']", "even without credentials"),
         ("path: '/a', allow: OFFICE", "path: '/a'", "by their address"),
-        ("path: '/a', allow: OFFICE", "path: '/a', allow: ['10.1.0.0/16', '0.0.0.0/0']", "by their address"),
+        ("path: '/a', allow: OFFICE", "path: '/a', allow: ['10.1.0.0/16', '0.0.0.0/1']", "by their address"),
         ("path: '/a', AUTH, consumers: ['anna']", "path: '/a', AUTH", "limited to the consumers"),
         ("path: '/a', AUTH", "OLD; path: '/a/b', OTHER", "/a/b will go to the route /a/b"),
         ("path: '/a', AUTH", "OLD; path: '/a/b', auth: ['basic']", "(auth)"),

@@ -51,9 +51,12 @@ private struct ChangeSearch {
 
     init(_ survey: RouteSurvey) {
         self.survey = survey
-        hasThirdParties = [survey.finders.old, survey.finders.new].map(\.configuration.routesByFile).contains { files in
-            files.count > 1 || files[0].routes.contains(where: \.everyHost)
-        }
+        let files: Versions<[RoutesOfFile]> = survey.finders.map(\.configuration.routesByFile)
+        hasThirdParties =
+            (files.old + files.new).contains { file in
+                file.routes.contains { route in route.everyHost || route.priority != 0 }
+            } || !survey.finders.old.configuration.partGrants.isEmpty
+            || !survey.finders.new.configuration.partGrants.isEmpty
     }
 
     mutating func run(_ edited: EditedRoutes, on listener: Versions<Listener>) {
@@ -117,8 +120,23 @@ private struct ChangeSearch {
                 isNew = true
                 if outcomes.insert(outcome).inserted { changes.append(change) }
             }
-            return choices.scopes
+            return choices.scopes + (hasThirdParties ? hidingScopes(of: request) : [])
         }
         return isNew
+    }
+
+    /// A route can lose to another file, and still hide a route of its own file that would have won.
+    private func hidingScopes(of request: SampleRequest) -> [RouteScope] {
+        let key: RouteKey = RouteKey(host: .exact(request.host), path: request.path, isExact: true)
+        return [survey.finders.old.index, survey.finders.new.index].flatMap { index -> [RouteScope] in
+            let places: [RouteIndex.Place] = index.places(overlapping: key)
+            return places.filter { place in
+                index[place].everyHost
+                    || places.contains { other in
+                        other.file == place.file && index[other].priority < index[place].priority
+                    }
+            }
+            .map(index.scope).filter { scope in survey.sampler.request(request, isWithin: scope) }
+        }
     }
 }

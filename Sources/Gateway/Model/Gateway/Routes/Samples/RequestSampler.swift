@@ -29,7 +29,7 @@ package final class RequestSampler {
 
     package init(within budget: WorkBudget) { self.budget = budget }
 
-    /// Passes requests that match all `scopes` to `route`, which returns the scopes that win them. If one of those is a
+    /// Passes requests that match all `scopes` to `route`, which returns the scopes that decide them. If one of those is a
     /// rival, further requests avoid it in each possible way.
     package func search(within scopes: [RouteScope], _ route: (SampleRequest) -> [RouteScope]) {
         let met: [RequestClause] = scopes.flatMap(\.clauses)
@@ -52,6 +52,23 @@ package final class RequestSampler {
         }
     }
 
+    package func request(_ request: SampleRequest, isWithin scope: RouteScope) -> Bool {
+        budget.spend(1) && scope.clauses.allSatisfy { clause in self.request(request, meets: clause) }
+    }
+
+    private func request(_ request: SampleRequest, meets clause: RequestClause) -> Bool {
+        switch clause {
+        case .host(let host): host.includes(.exact(request.host))
+        case .hostExpression: pattern(of: clause).accepts(request.host.utf8)
+        case .path, .pathExpression: pattern(of: clause).accepts(request.path.utf8)
+        case .method(let methods): RouteMatchConditions.admits(request.method, methods)
+        case .client(let networks): networks.contains { network in network.contains(request.client) }
+        case .field(let field, let test):
+            request.fields[field].map { value in test != .absent && pattern(of: clause).accepts(value.utf8) }
+                ?? (test == .absent)
+        }
+    }
+
     /// Returns false if the clauses about the subject contradict each other.
     private func choose(
         _ subject: RequestClause.Subject, of request: inout SampleRequest, meeting allMet: [RequestClause],
@@ -59,30 +76,25 @@ package final class RequestSampler {
     ) -> Bool {
         let met: [RequestClause] = allMet.filter { clause in clause.subject == subject }
         let failed: [RequestClause] = allFailed.filter { clause in clause.subject == subject }
-        func first<Value>(of values: [Value], _ meets: (Value, RequestClause) -> Bool) -> Value? {
-            guard budget.spend(values.count) else { return nil }
-            return values.first { value in met.allSatisfy { meets(value, $0) } && !failed.contains { meets(value, $0) }
-            }
-        }
-        func set<Value>(_ property: inout Value, to value: Value?) -> Bool {
-            if let value { property = value }
-            return value != nil
+        func set<Value>(_ property: WritableKeyPath<SampleRequest, Value>, toOneOf values: [Value]) -> Bool {
+            budget.spend(values.count)
+                && values.contains { value in
+                    request[keyPath: property] = value
+                    return met.allSatisfy { clause in self.request(request, meets: clause) }
+                        && !failed.contains { clause in self.request(request, meets: clause) }
+                }
         }
         switch subject {
         case .host:
-            guard let name = met.lazy.compactMap(\.hostName).first else {
-                return set(&request.host, to: text(.host, meeting: met, failing: failed))
-            }
-            return set(&request.host, to: first(of: [name], matches(host:_:)))
-        case .path: return set(&request.path, to: text(.path, meeting: met, failing: failed))
-        case .method:
-            let methods: [String] = Self.methods + met.flatMap(\.methods)
-            return set(&request.method, to: first(of: methods) { RouteMatchConditions.admits($0, $1.methods) })
-        case .client:
-            let clients: [IPAddress] = IPAddress.representatives(of: (met + failed).flatMap(\.networks))
-            return set(
-                &request.client,
-                to: first(of: clients) { client, list in list.networks.contains { $0.contains(client) } })
+            guard let name = met.lazy.compactMap(\.hostName).first ?? text(.host, meeting: met, failing: failed)
+            else { return false }
+            return set(\.host, toOneOf: [name])
+        case .path:
+            guard let path = text(.path, meeting: met, failing: failed) else { return false }
+            request.path = path
+            return true
+        case .method: return set(\.method, toOneOf: Self.methods + met.flatMap(\.methods))
+        case .client: return set(\.client, toOneOf: IPAddress.representatives(of: (met + failed).flatMap(\.networks)))
         case .field(let field):
             let absence: RequestClause = .field(field, .absent)
             if met.allSatisfy({ clause in clause == absence }), !failed.contains(absence) {
@@ -93,11 +105,6 @@ package final class RequestSampler {
             request.fields[field] = text(.value, meeting: met, failing: failed.filter { clause in clause != absence })
             return request.fields[field] != nil
         }
-    }
-
-    private func matches(host name: String, _ clause: RequestClause) -> Bool {
-        if case .host(let host) = clause { return host.includes(.exact(name)) }
-        return pattern(of: clause).accepts(name.utf8)
     }
 
     private func text(_ syntax: Syntax, meeting met: [RequestClause], failing failed: [RequestClause]) -> String? {

@@ -117,7 +117,7 @@ import Testing
         let backend = try TestBackend(named: "one")
         let file = """
             { listeners: [{ name: "http", port: 80 }], upstreams: [{ name: "a", backends: ["\(backend.address)"] }],
-              authProviders: [{ name: "id", type: "jwt", keys: '\(TestIssuer().keys)', algorithms: ["HS256"],
+              authProviders: [{ name: "id", type: "jwt", keys: \(TestIssuer().keys), algorithms: ["HS256"],
                 groupsClaim: "groups", claims: { scope: ["read"] } }],
               routeDefaults: { auth: ["id"], consumers: ["id/group:ops"], securityHeaders: true,
                 cors: { origins: ["https://shop.test"] }, responseHeaders: { set: { "X-Who": "at {path}" } } },

@@ -39,6 +39,8 @@ private struct ChangeSearch {
         let refusals: [Bool]
     }
 
+    private enum Finding: Comparable { case noChange, knownChange, newChange }
+
     private(set) var changes: [RouteChange] = []
     private let survey: RouteSurvey
     /// Whether a third route can decide between two others, as one does that hides a route of its own file.
@@ -89,9 +91,11 @@ private struct ChangeSearch {
         }
     }
 
-    /// Samples an overlap. If that shows something new, a further route may turn it into yet another change.
+    /// Samples an overlap. If that shows a change, a further route may turn it into another one. Beyond three routes, only
+    /// new changes lead further, so that their combinations do not multiply.
     private mutating func deepen(_ met: [RouteScope], at overlap: RouteKey, on listener: Versions<Listener>) {
-        guard sample(met, on: listener), hasThirdParties else { return }
+        let finding: Finding = sample(met, on: listener)
+        guard hasThirdParties, finding >= (met.count == 2 ? .knownChange : .newChange) else { return }
         let indices: [RouteIndex] = [survey.finders.old.index, survey.finders.new.index]
         for third in scopes(in: indices, overlapping: overlap) where !met.contains(third) {
             let narrower: RouteKey = overlap.intersection(third.key)
@@ -105,24 +109,24 @@ private struct ChangeSearch {
             .filter { scope in seen.insert(scope).inserted }
     }
 
-    /// Returns whether a request within all the scopes has shown a change that was not known on this listener.
+    /// Records the changes of requests that are within all the scopes.
     @discardableResult
-    private mutating func sample(_ met: [RouteScope], on listener: Versions<Listener>) -> Bool {
-        var isNew: Bool = false
+    private mutating func sample(_ met: [RouteScope], on listener: Versions<Listener>) -> Finding {
+        var finding: Finding = .noChange
         survey.sampler.search(within: met) { [survey] request in
             let choices: Versions<RouteFinder.Choice?> = survey.choices(for: request, on: listener)
             let outcome: Outcome = Outcome(
                 places: [choices.old?.place, choices.new?.place],
                 refusals: [choices.old?.guardedBy != nil, choices.new?.guardedBy != nil])
-            if !survey.budget.isExhausted, seenOnListener.insert(outcome).inserted,
+            if !survey.budget.isExhausted,
                 let change = RouteChange(choices, of: request, on: listener.map { $0.redirectTo ?? $0.name })
             {
-                isNew = true
+                finding = max(finding, seenOnListener.insert(outcome).inserted ? .newChange : .knownChange)
                 if outcomes.insert(outcome).inserted { changes.append(change) }
             }
             return choices.scopes + (hasThirdParties ? hidingScopes(of: request) : [])
         }
-        return isNew
+        return finding
     }
 
     /// A route can lose to another file, and still hide a route of its own file that would have won.
@@ -130,13 +134,9 @@ private struct ChangeSearch {
         let key: RouteKey = RouteKey(host: .exact(request.host), path: request.path, isExact: true)
         return [survey.finders.old.index, survey.finders.new.index].flatMap { index -> [RouteScope] in
             let places: [RouteIndex.Place] = index.places(overlapping: key)
-            return places.filter { place in
-                index[place].everyHost
-                    || places.contains { other in
-                        other.file == place.file && index[other].priority < index[place].priority
-                    }
-            }
-            .map(index.scope).filter { scope in survey.sampler.request(request, isWithin: scope) }
+            let lowest: [Int: Int] = Dictionary(places.map { ($0.file, index[$0].priority) }, uniquingKeysWith: min)
+            return places.filter { place in index[place].everyHost || index[place].priority != lowest[place.file] }
+                .map(index.scope).filter { scope in survey.sampler.request(request, isWithin: scope) }
         }
     }
 }

@@ -124,19 +124,21 @@ private struct ChangeSearch {
                 finding = max(finding, seenOnListener.insert(outcome).inserted ? .newChange : .knownChange)
                 if outcomes.insert(outcome).inserted { changes.append(change) }
             }
-            return choices.scopes + (hasThirdParties ? hidingScopes(of: request) : [])
+            return choices.scopes + (hasThirdParties ? bystanders(of: request) : [])
         }
         return finding
     }
 
-    /// A route can lose to another file, and still hide a route of its own file that would have won.
-    private func hidingScopes(of request: SampleRequest) -> [RouteScope] {
+    /// A route can lose, and still decide the winner: its priority hides a route of its own file that would have won, or its
+    /// host lets a route with `everyHost` compete.
+    private func bystanders(of request: SampleRequest) -> [RouteScope] {
         let key: RouteKey = RouteKey(host: .exact(request.host), path: request.path, isExact: true)
         return [survey.finders.old.index, survey.finders.new.index].flatMap { index -> [RouteScope] in
             let places: [RouteIndex.Place] = index.places(overlapping: key)
-            let lowest: [Int: Int] = Dictionary(places.map { ($0.file, index[$0].priority) }, uniquingKeysWith: min)
-            return places.filter { place in index[place].everyHost || index[place].priority != lowest[place.file] }
-                .map(index.scope).filter { scope in survey.sampler.request(request, isWithin: scope) }
+            guard places.contains(where: { place in index[place].everyHost || index[place].priority != 0 }) else {
+                return []
+            }
+            return places.map(index.scope).filter { scope in survey.sampler.request(request, isWithin: scope) }
         }
     }
 }

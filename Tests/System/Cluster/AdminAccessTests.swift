@@ -128,7 +128,7 @@ extension ClusterTests {
             let refused = try run(as: "preview", "config", "apply", file, "--yes")
             #expect(refused.status == 1 && refused.output.contains("has only the role preview"), "\(refused.output)")
 
-            let read = try dryRuns(upstream: backends + ", tls: { caFile: '\(cluster.directory)/absent.pem' }")
+            let read = try dryRuns(upstream: backends + ", tls: { authority: '\(cluster.directory)/absent.pem' }")
             #expect(read.preview.contains("TLS files") && !read.preview.contains("absent.pem"), "\(read)")
             #expect(read.real.contains("absent.pem"), "\(read)")
 

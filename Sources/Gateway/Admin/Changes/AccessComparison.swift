@@ -9,6 +9,8 @@ final class AccessComparison {
         case authServer(AuthMethod)
         case otherCredentials([AuthMethod])
         case addresses(example: IPAddress)
+        /// Only clients gain access that `deny` lists, which keeps no stranger out.
+        case ban
         case consumers([String])
         case certificates([SubjectPattern])
     }
@@ -20,7 +22,7 @@ final class AccessComparison {
 
     private let providers: Versions<[AuthProvider]>
     /// Many routes may share long lists, so each result is remembered.
-    private var gainedAddresses: [Question: IPAddress?] = [:]
+    private var addressOpenings: [Question: Opening?] = [:]
 
     init(_ providers: Versions<[AuthProvider]>) { self.providers = providers }
 
@@ -30,36 +32,43 @@ final class AccessComparison {
         if let opening = opening(behavior.map(\.auth), isEdit: isEdit) { return opening }
         let lists: Versions<[AccessLists]> = behavior.map(\.accessLists)
         if lists.old == lists.new { return nil }
-        return gainedAddress(lists, isEdit: isEdit).map { address in .addresses(example: address) }
-            ?? Self.liftedList(lists.map { $0.map(\.consumers) }, isEdit: isEdit).map { list in .consumers(list) }
+        return Self.liftedList(lists.map { $0.map(\.consumers) }, isEdit: isEdit).map { list in .consumers(list) }
             ?? Self.liftedList(lists.map { $0.map(\.clientSubjects) }, isEdit: isEdit).map { list in .certificates(list)
             }
+            ?? opening(lists, isEdit: isEdit)
+    }
+
+    /// Returns the methods that only one version has. A provider that is merely renamed is in both.
+    func differences(_ auth: Versions<[AuthMethod]>) -> Versions<[AuthMethod]> {
+        let kinds: Versions<[AuthProvider.Kind]> = Versions(
+            auth.old.compactMap(providers.old.kind), auth.new.compactMap(providers.new.kind))
+        return Versions(
+            auth.removed.filter { method in providers.old.kind(of: method).map(kinds.new.contains) != true },
+            auth.added.filter { method in providers.new.kind(of: method).map(kinds.old.contains) != true })
     }
 
     private func opening(_ auth: Versions<[AuthMethod]>, isEdit: Bool) -> Opening? {
         if auth.old.isEmpty { return nil }
         if auth.new.isEmpty { return .authentication }
-        let formerKinds: [AuthProvider.Kind] = auth.old.compactMap { method in providers.old.kind(of: method) }
-        // A provider may only have been renamed.
-        let added: [AuthMethod] = auth.added.filter { providers.new.kind(of: $0).map(formerKinds.contains) != true }
-        for method in added { if case .forward = providers.new.kind(of: method) { return .authServer(method) } }
-        return isEdit || added.isEmpty ? nil : .otherCredentials(added)
+        let methods: Versions<[AuthMethod]> = differences(auth)
+        for method in methods.new { if case .forward = providers.new.kind(of: method) { return .authServer(method) } }
+        // A method that replaces another is no further entry, and may admit quite different clients.
+        return methods.new.isEmpty || isEdit && methods.old.isEmpty ? nil : .otherCredentials(methods.new)
     }
 
-    private func gainedAddress(_ lists: Versions<[AccessLists]>, isEdit: Bool) -> IPAddress? {
+    private func opening(_ lists: Versions<[AccessLists]>, isEdit: Bool) -> Opening? {
         let question: Question = Question(lists: [lists.old, lists.new], isEdit: isEdit)
-        if let known = gainedAddresses[question] { return known }
-        let (allow, deny): (Versions<[IPNetwork]>, Versions<[IPNetwork]>) = (
-            lists.map { $0.flatMap(\.allow) }, lists.map { $0.flatMap(\.deny) }
-        )
-        let intended: NetworkList = NetworkList(isEdit ? (allow.added + deny.removed).filter { !$0.isVast } : [])
-        let clients: [IPAddress] = IPAddress.representatives(of: allow.old + allow.new + deny.old + deny.new)
-        let gained: IPAddress? = clients.first { client in
-            lists.turnsOn { lists in lists.allSatisfy { list in list.admits(client) } }
-                && intended.prefixes.longestMatch(client) == nil
+        if let known = addressOpenings[question] { return known }
+        let allow: Versions<[IPNetwork]> = lists.map { $0.flatMap(\.allow) }
+        let deny: Versions<[IPNetwork]> = lists.map { $0.flatMap(\.deny) }
+        let gained: [IPAddress] = IPAddress.representatives(of: allow.old + allow.new + deny.old + deny.new).filter {
+            client in lists.turnsOn { lists in lists.allSatisfy { list in list.admits(client) } }
         }
-        gainedAddresses[question] = gained
-        return gained
+        let named: NetworkList = NetworkList(((isEdit ? allow.added : []) + deny.removed).filter { !$0.isVast })
+        let stranger: IPAddress? = gained.first { client in named.prefixes.longestMatch(client) == nil }
+        let opening: Opening? = stranger.map { .addresses(example: $0) } ?? (isEdit || gained.isEmpty ? nil : .ban)
+        addressOpenings[question] = opening
+        return opening
     }
 
     /// A client must be in each list that is not empty. Returns an old list that no longer limits the clients.
@@ -77,9 +86,11 @@ extension AccessComparison.Opening {
         case .authentication: "this removes authentication from \(subject): everybody can use it"
         case .authServer(let name):
             "\(subject) will admit what \(name) admits, even without credentials, because one entry of auth suffices"
-        case .otherCredentials(let methods): "\(subject) will admit clients that authenticate with \(listing(methods))"
+        case .otherCredentials(let methods):
+            "\(subject) will admit clients that authenticate with \(listing(methods)), instead of what they need now"
         case .addresses(let example):
             "\(subject) will admit clients that it refuses by their address, such as \(example)"
+        case .ban: "\(subject) will admit clients that it bans now"
         case .consumers(let list): "\(subject) will no longer be limited to the consumers \(listing(list))"
         case .certificates(let list): "\(subject) will no longer be limited to the client certificates \(listing(list))"
         }
@@ -90,6 +101,7 @@ extension AccessComparison.Opening {
         switch self {
         case .authentication, .authServer, .otherCredentials: "auth"
         case .addresses: "allow or deny"
+        case .ban: "deny"
         case .consumers: "consumers"
         case .certificates: "clientSubjects"
         }

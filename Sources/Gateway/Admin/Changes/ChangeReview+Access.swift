@@ -5,18 +5,20 @@ import Posix
 extension ChangeReview {
     /// Judges who may no longer use requests that a route has served before.
     mutating func judgeRestrictions(
-        _ behavior: Versions<RouteBehavior>, _ subject: String, _ networks: NetworkRuleComparison
+        _ behavior: Versions<RouteBehavior>, _ subject: String, _ context: RouteContext
     ) {
         let auth = behavior.map(\.auth)
         if auth.old.isEmpty, !auth.new.isEmpty {
             harms.append("\(subject) will refuse clients without credentials")
-        } else if !auth.new.isEmpty, !auth.removed.isEmpty {
-            harms.append("\(subject) will refuse the clients that authenticate with \(listing(auth.removed))")
+        } else if !auth.new.isEmpty, case let lost = context.access.differences(auth).old, !lost.isEmpty {
+            harms.append("\(subject) will refuse the clients that authenticate with \(listing(lost))")
         }
         let all = behavior.map(\.accessLists)
         for index in 0..<max(all.old.count, all.new.count) {
             let lists = all.map { $0.dropFirst(index).first ?? RouteBehavior.none.accessLists[0] }
-            harms += networks.losses(allow: lists.map(\.allow), deny: lists.map(\.deny)).map { "\(subject) \($0)" }
+            harms += context.networks.losses(allow: lists.map(\.allow), deny: lists.map(\.deny)).map {
+                "\(subject) \($0)"
+            }
             if !auth.new.isEmpty { judgeNarrowing(lists.map(\.consumers), of: "consumers", subject) }
             judgeNarrowing(lists.map(\.clientSubjects), of: "client certificates", subject)
         }
@@ -55,7 +57,13 @@ extension ChangeReview {
             acceptsSameCredentials = old.clientID == new.clientID && Set(old.scopes).isSubset(of: new.scopes)
         case (.forward(let old), .forward(let new)):
             judgeLosses(of: subject, ["entries of copyHeaders": !Set(old.copyHeaders).isSubset(of: new.copyHeaders)])
-            acceptsSameCredentials = old.path == new.path && [nil, new.groupsHeader].contains(old.groupsHeader)
+            if old.path != new.path {
+                dangers.append("\(subject) will ask another path of its server, which may admit every request")
+            } else if old.upstream != new.upstream {
+                harms.append(
+                    "\(subject) will ask \(new.upstream) instead of \(old.upstream), which may admit other requests")
+            }
+            acceptsSameCredentials = [nil, new.groupsHeader].contains(old.groupsHeader)
         case (.key(let old), .key(let new)): acceptsSameCredentials = old.lowercased() == new.lowercased()
         case (_, .forward):
             return dangers.append("\(subject) will admit what its auth server admits, even without credentials")

@@ -68,7 +68,7 @@ private let gatewayFile = """
         ("'web'", "'http'"),
         ("requests: 100", "requests: 50"),
         ("requests: 100", "requests: 1000"),
-        ("ROUTE", "{ host: 'new.test', path: '/', upstream: 'app' },"),
+        ("ROUTE", "{ host: 'new.test', path: '/', upstream: 'api' },"),
         ("ROUTE", "{ host: 'shop.test', path: '/search', upstream: 'api' },"),
         ("ROUTE", "{ host: 'shop.test', path: '/staff', upstream: 'app', auth: ['basic'] },"),
         ("ROUTE", "{ host: 'shop.test', path: '/login', upstream: 'app', rateLimits: ['login'] },"),

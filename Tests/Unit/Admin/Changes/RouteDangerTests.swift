@@ -15,8 +15,10 @@ import Testing
             }
         return """
             { listeners: [{ name: 'web', port: 80 }, { name: 'internal', port: 81 }], routes: [\(list.joined(separator: ", "))],
-              upstreams: [{ name: 'app', backends: ['10.0.0.1:80'] }, { name: 'other', backends: ['10.0.0.2:80'] }],
-              authProviders: [{ name: 'waf', type: 'forward', upstream: 'other', path: '/' }], \(settings) }
+              upstreams: [{ name: 'app', backends: ['10.0.0.1:80'] }, { name: 'other', backends: ['10.0.0.2:80'] },
+                { name: 'idle', backends: [] }],
+              authProviders: [{ name: 'waf', type: 'forward', upstream: 'other', path: '/' },
+                { name: 'dead', type: 'forward', upstream: 'idle', path: '/' }], \(settings) }
             """
     }
 
@@ -35,7 +37,35 @@ import Testing
         ("path: '/a', allow: OFFICE", "path: '/a'", "by their address"),
         ("path: '/a', allow: OFFICE", "path: '/a', allow: ['10.1.0.0/16', '0.0.0.0/1']", "by their address"),
         ("path: '/a', AUTH, consumers: ['anna']", "path: '/a', AUTH", "limited to the consumers"),
-        ("path: '/a', AUTH", "OLD; path: '/a/b', OTHER", "/a/b will go to the route /a/b"),
+        ("path: '/a', AUTH", "OLD; path: '/a/b', OTHER", "the route /a/b lacks"),
+        ("path: '/a', AUTH", "path: '/a', auth: ['basic']", "instead of what they need now"),
+        ("path: '/a', AUTH", "path: '/a', respond: { status: 503 }", "once it serves again"),
+        (
+            "path: '/'; path: '/a', respond: { status: 403 }", "OLD; host: 'a.test', path: '/a/b'",
+            "which refuse them now"
+        ),
+        ("path: '/'; path: '/a', AUTH", "OLD; path: '/v2', rewrite: '/'", "rewrite of /v2 leads to /a"),
+        ("path: '/'; path: '/a', AUTH", "OLD; path: '/{x}/b', rewrite: { path: '/a/b{rest}' }", "leads to /a"),
+        (
+            "path: '/'; path: '/a', AUTH; path: '/b', rewrite: '/c'",
+            "path: '/'; path: '/a', AUTH; path: '/b', rewrite: '/'", "leads to /a"
+        ),
+        ("path: '/'; path: '/.git', respond: { status: 403 }", "OLD; path: '/v2', rewrite: '/'", "leads to /.git"),
+        ("host: 'a.test'; host: 'a.test', path: '/a', AUTH", "OLD; path: '/'", "will not apply to other hosts"),
+        (
+            "host: 'a.test'; host: 'a.test', path: '/a', AUTH", "host: '*.test'; host: 'a.test', path: '/a', AUTH",
+            "new host *.test"
+        ),
+        ("path: '/'", "OLD; host: 'a.test', path: '/a', upstream: 'idle'", "no working backend"),
+        (
+            "path: '/', split: [{ upstream: 'app', weight: 9 }, { upstream: 'idle', weight: 1 }]",
+            "path: '/', upstream: 'idle'", "more of /"
+        ),
+        (
+            "path: '/', split: [{ upstream: 'app', weight: 9 }, { upstream: 'idle', weight: 1 }]",
+            "path: '/', split: [{ upstream: 'app', weight: 1 }, { upstream: 'idle', weight: 1 }]", "more of /"
+        ),
+        ("path: '/'", "path: '/', auth: ['dead']", "auth server idle"),
         ("path: '/a', AUTH", "OLD; path: '/a/b', auth: ['basic']", "(auth)"),
         ("path: '/a', AUTH", "OLD; host: 'a.test', OTHER", "everyHost"),
         ("path: '/a', AUTH", "OLD; path: '/a', match: { cookies: { beta: '1' } }, OTHER", "(auth)"),
@@ -68,6 +98,11 @@ import Testing
 
     @Test(arguments: [
         ("path: '/a', AUTH", "OLD; path: '/b'"),
+        ("path: '/', deny: ['192.0.2.7']", "OLD; path: '/b', OTHER"),
+        ("path: '/'; path: '/a', AUTH", "OLD; path: '/v2', rewrite: '/', OTHER"),
+        ("path: '/'; path: '/a', AUTH", "OLD; path: '/v2', rewrite: '/'; path: '/v2/a', rewrite: '/a', AUTH"),
+        ("path: '/', respond: { status: 404 }; path: '/v1', rewrite: '/'", "OLD; path: '/v2', rewrite: '/'"),
+        ("path: '/'", "OLD; host: 'a.test', upstream: 'idle'"),
         ("path: '/a', AUTH", "OLD; path: '/a', match: { headers: { 'X-Beta': '1' } }, AUTH, OTHER"),
         ("path: '/a', AUTH", "OLD; path: '/a/health', respond: {}"),
         ("path: '/a', AUTH", "path: '/a', auth: ['key', 'basic']"),
@@ -97,6 +132,31 @@ import Testing
         let main = Self.file("host: 'a.test', path: '/a', AUTH")
         let part = "{ routes: [{ host: 'a.test', path: '/a/b', upstream: '10.0.0.9:80' }] }"
         #expect(try review(["main": main], ["main": main, "shop": part]).dangers.count == 1)
+    }
+
+    @Test func rulesWithoutAHostMustNotLoseToAnotherFile() throws {
+        let main = Self.file("host: 'a.test'")
+        for (host, dangers) in [("'*'", 1), ("'a.test'", 0)] {
+            let part = "{ routes: [{ host: \(host), path: '/v1', upstream: 'app', auth: ['key'] }] }"
+            #expect(try review(["main": main], ["main": main, "api": part]).dangers.count == dangers)
+        }
+    }
+
+    @Test(arguments: [("", 1), ("; host: 'c.test'", 0)])
+    func aSecondHostForTheBackendsOfAProtectedPathGetsAWarning(others: String, warnings: Int) throws {
+        let review = try review("host: 'a.test'; host: 'a.test', path: '/a', AUTH" + others, "OLD; host: 'b.test'")
+        #expect(review.harms == [] && review.warnings.count == warnings)
+    }
+
+    @Test(arguments: [
+        ("waf", "filter", ""), ("upstream: 'other', path: '/'", "upstream: 'other', path: '/up'", "another path"),
+    ])
+    func aProviderCountsByWhatItChecks(old: String, new: String, danger: String) throws {
+        let file = Self.file("path: '/', auth: ['waf']")
+        let review = try review(["main": file], ["main": file.replacing(old, with: new)])
+        #expect(
+            review.harms == review.dangers && review.dangers.map { $0.contains(danger) } == (danger == "" ? [] : [true])
+        )
     }
 
     @Test func equalEffectsShareALine() throws {

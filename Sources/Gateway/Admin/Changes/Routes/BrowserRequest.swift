@@ -19,8 +19,7 @@ enum BrowserRequest {
     /// Whether the new route of a change wins a browser's request for one of the targets, below the route's own path.
     static func reaches(_ change: RouteChange, with targets: [Target], _ finder: RouteFinder) -> Bool {
         guard let new = change.choices.new else { return false }
-        let depth: Int = PathPattern(new.key.path).prefixSegments.count
-        let base: String = change.sample.path.split(separator: "/").prefix(depth).map { "/\($0)" }.joined()
+        let base: String = new.key.prefix(of: change.sample)
         return targets.contains { target in
             var request: SampleRequest = SampleRequest()
             let path: String = new.key.isExact ? change.sample.path : base + target.path

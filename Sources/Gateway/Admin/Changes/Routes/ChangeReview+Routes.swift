@@ -56,8 +56,9 @@ extension ChangeReview {
         if isServed, let loss = Self.loss(of: old, in: change, as: requests) { harms.append(loss) }
         guard let new = change.new, new.errorStatus == nil else { return }
         let route: Versions<Route> = Versions(old, new)
-        if !change.wasNamed { judgeBackends(route, requests, context) }
-        if old.behavior != new.behavior { judgeRestrictions(route.map(\.behavior), "\(requests)", context.networks) }
+        if change.wasNamed { judgeShares(route, requests, context) } else { judgeBackends(route, requests, context) }
+        judgeAuthServers(route, requests, context)
+        if old.behavior != new.behavior { judgeRestrictions(route.map(\.behavior), "\(requests)", context) }
         judgeLimits(route, requests, context.difference.configurations.new)
         if route.sharesContent { judgeHandling(route, requests) }
         if route.differ(in: \.behavior.mirror?.upstream) { judgeMirror(of: new, requests, context.difference) }
@@ -68,8 +69,8 @@ extension ChangeReview {
         _ change: RouteChange, _ route: Versions<Route>, as requests: NamedRequests, _ context: RouteContext
     ) {
         let (old, new): (Route, Route) = (route.old, route.new)
+        judgeBackends(route, requests, isNewSite: context.isNewSite(change), context)
         guard let before = change.choices.old?.key, !context.isNewSite(change) else { return }
-        judgeBackends(route, requests, context)
         if route.sharesContent {
             judgeLimits(route, requests, context.difference.configurations.new)
             if old.behavior.rewrite.changesRequests, !new.behavior.rewrite.changesRequests {
@@ -93,14 +94,6 @@ extension ChangeReview {
         }
     }
 
-    /// The upstreams of requests that their route names are judged together with the probes.
-    private mutating func judgeBackends(_ route: Versions<Route>, _ requests: NamedRequests, _ context: RouteContext) {
-        guard route.old.upstreams.contains(where: { name in !context.forecast.serving(name).isEmpty }),
-            !route.new.upstreams.isEmpty, !route.new.upstreams.contains(where: context.forecast.willServe)
-        else { return }
-        dangers.append("this sends \(requests) to \(route.new.target), which has no working backend")
-    }
-
     /// The rules of a hidden route count, because no later review would see them go.
     private mutating func judgeIdleEdits(_ edits: [(key: RouteKey, route: Versions<Route>)], _ context: RouteContext) {
         if edits.isEmpty { return }
@@ -108,15 +101,6 @@ extension ChangeReview {
         for (key, route) in edits where route.new.errorStatus == nil {
             guard let opening = context.access.opening(route.map(\.behavior), isEdit: true) else { continue }
             dangers.append(opening.description(for: "\(key)") + ", as soon as it gets requests")
-        }
-    }
-
-    private mutating func judgeMirror(of route: Route, _ requests: NamedRequests, _ difference: ConfigurationDifference)
-    {
-        guard let mirror = route.behavior.mirror, let copies = difference.upstreams.new[mirror.upstream] else { return }
-        let serving: [String] = route.upstreams.flatMap { difference.upstreams.new[$0]?.entries ?? [] }
-        if !Set(serving).isDisjoint(with: copies.entries) {
-            harms.append("\(requests) will be mirrored to its own backends: they will get requests twice")
         }
     }
 
@@ -182,7 +166,7 @@ extension Versions<Route> {
 }
 
 extension Route {
-    fileprivate var target: String {
+    var target: String {
         switch action {
         case .upstream(let name): "upstream \(name)"
         case .split(let shares): listing(shares.map { "\($0.upstream) (weight \($0.weight))" })

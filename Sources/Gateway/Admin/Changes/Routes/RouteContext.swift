@@ -1,7 +1,7 @@
 import Model
 
 /// What the judgements of routes share.
-struct RouteContext {
+final class RouteContext {
     let difference: ConfigurationDifference
     let forecast: BackendForecast
     let networks: NetworkRuleComparison
@@ -11,6 +11,20 @@ struct RouteContext {
     private let removedKeys: Set<RouteKey>
     /// The new routes for a whole host that a wider route has served with the same backends.
     private let namedSites: Set<RouteKey>
+
+    /// The listeners that serve routes themselves, each with its former version.
+    private(set) lazy var listeners: [Versions<Listener>] = survey.listeners.filter { pair in pair.new.redirectTo == nil
+    }
+
+    /// The places of the old routes, by their upstreams and directories.
+    private lazy var formerPlaces: [String: [RouteIndex.Place]] = {
+        let index: RouteIndex = survey.finders.old.index
+        var places: [String: [RouteIndex.Place]] = [:]
+        for place in index.places(where: \.servesContent) {
+            for content in index[place].contents { places[content, default: []].append(place) }
+        }
+        return places
+    }()
 
     init(_ difference: ConfigurationDifference, _ forecast: BackendForecast) {
         let configurations: Versions<GatewayConfiguration> = difference.configurations
@@ -29,6 +43,8 @@ struct RouteContext {
             })
     }
 
+    func formerPlaces(serving route: Route) -> [RouteIndex.Place] { route.contents.flatMap { formerPlaces[$0] ?? [] } }
+
     func isAdded(_ key: RouteKey) -> Bool { addedKeys.contains(key) }
 
     /// Whether the requests go to a route that the change adds.
@@ -41,7 +57,7 @@ struct RouteContext {
     func isNewSite(_ change: RouteChange) -> Bool {
         guard let old = change.choices.old, let new = change.choices.new else { return false }
         return isAddition(change) && old.key.host == .any && new.key.host != .any && !old.route.everyHost
-            && !namedSites.contains(new.key)
+            && new.key.isWholeSite && !namedSites.contains(new.key)
     }
 
     /// Whether the requests of a protected route reach its content through `substitute`, with fewer rules.
@@ -49,7 +65,8 @@ struct RouteContext {
         guard let substitute, substitute.guardedBy == nil, substitute.route.servesContent else { return false }
         if rule.refusesAll { return !substitute.route.admitsOnlyKnownClients }
         let route: Versions<Route> = Versions(rule, substitute.route)
-        return difference.sharesBackends(route) && access.opening(route.map(\.behavior), isEdit: false) != nil
+        return difference.sharesBackends(route)
+            && ![nil, .ban].contains(access.opening(route.map(\.behavior), isEdit: false))
     }
 
     /// Whether some request that a protected route wins on a listener can bypass it by a detour.
@@ -69,6 +86,11 @@ struct RouteContext {
         }
         return isFound
     }
+}
+
+extension Route {
+    /// No name of an upstream starts with a slash, as a directory does.
+    fileprivate var contents: [String] { upstreams + (files.map { [$0.root] } ?? []) }
 }
 
 extension RouteKey {

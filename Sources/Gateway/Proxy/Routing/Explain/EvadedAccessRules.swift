@@ -260,7 +260,3 @@ extension Route {
         return expressions
     }
 }
-
-extension RouteKey {
-    fileprivate var depth: Int { PathPattern(path).prefixSegments.count }
-}

@@ -65,6 +65,8 @@ package final class RouteIndex {
 
     package subscript(place: Place) -> Route { files[place.file][place.route] }
 
+    package func host(at place: Place) -> HostPattern { files[place.file][place.route].hosts[place.host] }
+
     package func scope(at place: Place) -> RouteScope {
         let route: Route = self[place]
         return route.scope(host: route.hosts[place.host], path: route.paths[place.path])

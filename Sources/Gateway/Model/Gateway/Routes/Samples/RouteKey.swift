@@ -19,6 +19,14 @@ package struct RouteKey: Hashable, Sendable, CustomStringConvertible {
         (host == .any ? path : "\(host)\(path)") + (match == .all ? "" : " (\(match))")
     }
 
+    /// The number of segments in the path.
+    package var depth: Int { PathPattern(path).prefixSegments.count }
+
+    /// Returns the part of a matching request's path that the key's own path stands for.
+    package func prefix(of request: SampleRequest) -> String {
+        request.path.split(separator: "/").prefix(depth).map { segment in "/\(segment)" }.joined()
+    }
+
     /// Describes the requests that two keys share, given that there are some. It is one of the two if the other adds nothing.
     package func intersection(_ other: RouteKey) -> RouteKey {
         var shared: RouteKey = self

@@ -81,11 +81,13 @@ struct RouteInheritance {
         return JSON5Value(content: .object(members), offset: route.offset, end: route.end)
     }
 
-    /// An empty list lifts an inherited one. Without that, it is a list whose last entry was removed.
+    /// An empty list lifts an inherited one. Without that, it is a list whose last entry was removed, unless it
+    /// is `consumers` beside `auth: []`, which says that the route is open whatever it inherits.
     private static func refuseEmptyAllowLists(
         of route: JSON5Value, in levels: [[JSON5Member]], _ reader: inout SchemaReadingContext
     ) {
-        for key in ["allow", "consumers", "clientSubjects"] {
+        let isDeclaredOpen: Bool = route["auth"]?.elements?.isEmpty == true
+        for key in ["allow", "consumers", "clientSubjects"] where key != "consumers" || !isDeclaredOpen {
             let lists: [JSON5Value] = levels.compactMap { level in level.first { $0.key == key }?.value }
             guard let own = lists.first, !own.isInherited, lists.allSatisfy({ $0.elements?.isEmpty == true }) else {
                 continue

@@ -89,7 +89,8 @@ struct OpenAPIPart {
         let forwarding: Members = ["upstream": .text(upstream), "policies": .texts(options.policies)]
         switch access {
         case .unstated: return forwarding
-        case .open: return forwarding + ["auth": .list([])]
+        // Inherited consumers would make a route without auth invalid.
+        case .open: return forwarding + ["auth": .list([]), "consumers": .list([])]
         case .anyOf(let credentials):
             return forwarding + [
                 "auth": .texts(credentials.map(\.method).distinct),

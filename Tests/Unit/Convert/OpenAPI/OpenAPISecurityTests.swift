@@ -86,6 +86,33 @@ struct OpenAPISecurityTests {
         #expect(part.value.routes.prefix(3).map(\.behavior.auth.count) == [2, 0, 1])
     }
 
+    @Test(arguments: [
+        "", "routeDefaults: { SETTINGS }, policies: [{ name: 'p' }]", "policies: [{ name: 'p', SETTINGS }]",
+    ])
+    func keepsAnOpenOperationOpenWhateverItInherits(keys: String) throws {
+        let api = try ConvertedAPI(paths: "/a: { get: { security: [] }, put: { security: [{ query: [] }] }, post: {} }")
+        {
+            ($0.upstream, $0.policies, $0.forwardsPreflights) = ("192.0.2.1:80", keys.isEmpty ? [] : ["p"], true)
+        }
+        let settings = "auth: ['key'], consumers: ['group:staff'], rateLimits: ['each', 'plan']"
+        let main = """
+            { listeners: [{ name: 'web', port: 80 }], routes: [],
+              rateLimits: [{ name: 'each', requests: 5, per: '1s', by: 'consumer' },
+                { name: 'plan', requests: 5, per: '1s', consumers: ['group:staff'] }],
+              \(keys.replacing("SETTINGS", with: settings)) }
+            """
+        let assembled = try AssembledConfiguration([
+            ConfigurationFile(source: main, displayName: "main"),
+            ConfigurationFile(name: "api", source: api.conversion.gatewayFile, displayName: "part"),
+        ])
+        let part = try #require(assembled.parts["api"], "\(assembled.failures)").loaded
+        #expect(part.warnings.isEmpty && part.unsafeSettings.isEmpty)
+        let consumers = ["GET", "OPTIONS", "POST"].map { method in
+            part.value.routes.first { $0.match.methods == [method] }?.behavior.consumers
+        }
+        #expect(consumers == [[], [], keys.isEmpty ? [] : ["group:staff"]])
+    }
+
     @Test func keepsTheDocumentsTextAsText() throws {
         let text = #"x\n}, { path: \"/\" } */ \u2028 ${HOME} ${secret:a} {host} \e[2J"#
         let api = try ConvertedAPI(

@@ -11,7 +11,7 @@ struct ConvertCommand: Command {
         options: [
             .value("--format", "json5|json", "With json, print the outcome of every directive too. Default: json5.")
         ] + OpenAPIOptions.syntax,
-        summary: "Converts files of HAProxy, nginx and keepalived, or an OpenAPI document.",
+        summary: "Converts files of HAProxy, nginx, keepalived or OpenAPI.",
         details: """
             Prints one gateway file. Notes and the next commands go to standard error. FILE may be - for standard input, as for the output of `nginx -T`. \
             It needs no cluster, runs nothing from the files, and copies no password.

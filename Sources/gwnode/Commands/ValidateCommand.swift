@@ -62,7 +62,7 @@ package struct ValidateCommand: Command {
 
     /// Prints the warnings and the summary, and returns the problems.
     private static func print(_ result: ValidationResult, of file: String) -> [String] {
-        for line in result.warnings { Terminal.writeNotice("\(file): \(line)") }
+        for line in abridged(warnings: result.warnings) { Terminal.writeNotice("\(file): \(line)") }
         if result.problems.isEmpty { Terminal.write("\(file): \(result.summary)\n") }
         return result.problems
     }

@@ -170,7 +170,7 @@ extension NodeAdminServices {
             warnings += CertificateCoverage(of: proposal.assembled.merged, names: certifiedNames).warnings(
                 replacing: coverage)
         }
-        return (proposal, warnings)
+        return (proposal, abridged(warnings: warnings))
     }
 
     /// Returns the names in the listener's certificates from `gwnode certificates add`.

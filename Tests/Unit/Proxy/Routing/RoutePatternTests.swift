@@ -57,6 +57,13 @@ import Testing
         #expect(warnings.map { $0.contains("higher priority") } == (isHidden ? [true] : []))
     }
 
+    @Test func countsTheHiddenRoutesBeyondTheFirstTwenty() throws {
+        let routes = (0..<300).map { "{ upstream: 'a', path: '/\($0)' }, " }.joined() + "{ upstream: 'a', priority: 1 }"
+        let warnings = try RouteFile.read(routes, RouteFile.upstreams).unreachableRouteWarnings
+        #expect(warnings.dropFirst(20) == ["and 280 more routes that requests do not reach"])
+        #expect(abridged(warnings: Array(repeating: "a", count: 300)).dropFirst(100) == ["and 200 more warnings"])
+    }
+
     @Test func matchesCookiesAndClients() throws {
         let routes = [
             "path: '/'", "path: '/', match: { clients: ['10.0.0.0/8'] }",

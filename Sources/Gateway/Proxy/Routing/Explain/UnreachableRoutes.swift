@@ -3,17 +3,21 @@ import Model
 
 /// Detects routes that their requests do not reach, which is almost certainly a mistake.
 extension GatewayConfiguration {
+    /// One route can hide thousands, whose warnings must leave room for those of other kinds.
+    private static let maxUnreachableRouteWarnings: Int = 20
+
     package var unreachableRouteWarnings: [String] {
         let mayCollide = routes.contains {
             $0.priority != 0 || !BackendPathInterpretation(affectingPathsOf: $0).isEmpty
         }
         let finder = mayCollide ? StandaloneRouteMatcher(routes, rateLimits: rateLimits) : nil
-        return routes.enumerated().compactMap { index, route in
+        let warnings: [String] = routes.enumerated().compactMap { index, route in
             let problem =
                 reasonForNoRequests(route).map { "gets no requests: \($0)" }
                 ?? finder.flatMap { priorityWarning(of: route, $0) ?? rejectedPathWarning(of: index, $0) }
             return problem.map { "routes[\(index)] (\(route.label)) \($0)" }
         }
+        return abridged(warnings, to: Self.maxUnreachableRouteWarnings, rest: "routes that requests do not reach")
     }
 
     private func priorityWarning(of route: Route, _ finder: StandaloneRouteMatcher) -> String? {

@@ -53,6 +53,8 @@ import Testing
         ("url: 'http://a.test/old/1'", "status: 307, upstream: null, responseHeaders: { Location: '/open/1' }"),
         ("url: 'http://a.test:81/x'", "status: 308, responseHeaders: { Location: 'https://a.test/x' }"),
         ("url: 'http://b.test/'", "route: null"),
+        ("url: 'http://a.test/a%00'", "status: 400, route: null, upstream: null"),
+        ("url: 'http://a.test/open', method: 'TRACE'", "status: 501"),
         ("url: 'http://a.test/key', headers: { apikey: 'any' }", "status: 401"),
         ("url: 'http://a.test/key', consumer: 'acme'", "requestHeaders: { 'X-Consumer-Name': 'acme' }"),
         ("url: 'http://a.test/key', consumer: 'other'", "status: 403"),
@@ -103,10 +105,26 @@ import Testing
         ("url: 'http://a.test/mixed', consumer: 'id/a', claims: { sub: 'b' }", "status: 401", "differ"),
         ("url: 'http://a.test/sso', groups: ['ops']", "status: 401", "has no groupsHeader"),
         ("url: 'http://a.test/%zz'", "upstream: null", "would reject"),
+        ("url: 'http://a.test/%zz'", "status: 404", "responds with 400"),
+        ("url: 'http://a.test:82/%zz'", "status: 400", "has port 82"),
     ])
     func fails(request: String, expect: String, failure: String) throws {
         let found = try failures(request, expect)
         #expect(found.count == 1 && found.first?.contains(failure) == true, "\(found)")
+    }
+
+    @Test(arguments: [(900, 100_000, "null"), (1100, 1, "414"), (1, 140_000, "431")])
+    func appliesTheConfiguredLimitsOfAHead(pathBytes: Int, headerBytes: Int, status: String) throws {
+        let file = """
+            { listeners: [{ name: "http", port: 80 }], routes: [{ upstream: "10.0.0.1:80" }],
+              clients: { limits: { requestLineBytes: 1024, headBytes: 131072 } } }
+            """
+        let (path, value) = (String(repeating: "a", count: pathBytes), String(repeating: "b", count: headerBytes))
+        let text = """
+            { cases: [{ request: { url: "http://a.test/\(path)", headers: { A: "\(value)" } }, expect: { status: \(status) } }] }
+            """
+        let runner = RouteTestRunner(try GatewayConfiguration.read(Array(file.utf8), file: "g"))
+        #expect(runner.run(try RouteTestCase.read(Array(text.utf8), file: "t")[0]).failures == [])
     }
 
     /// Writes what a real worker does as a case, which must then pass.

@@ -55,7 +55,7 @@ final class ExplainedGateway {
                 document: document, doubt: isClientKnown ? "identities are checked only for HTTP requests" : nil)
         }
         let sample: SyntheticRequest = try SyntheticRequest(
-            method: request.method, url: request.url, headers: request.headers)
+            method: request.method, url: request.url, headers: request.headers, limits: configuration.clients.limits.head)
         return RequestRoutingExplainer(sample, as: request, in: self, usableBackends: usableBackends).explanation
     }
 
@@ -64,6 +64,22 @@ final class ExplainedGateway {
         try explain(request) { name in
             upstreams[name].map { $0.backends.map(\.address.description) + $0.discoveredEntries } ?? []
         }
+    }
+
+    /// Explains a request that the parser rejects with `error`, before any route is chosen.
+    func explainRejection(of request: RequestToExplain, with error: HTTPError) throws(RequestToExplainError) -> Explanation {
+        // A valid request to the same origin shows whether a listener would read the request at all.
+        let scheme: Substring = request.url.prefix { $0 != "/" }
+        let authority: Substring = request.url.dropFirst(scheme.count + 2).prefix { !"/?#".contains($0) }
+        var valid: RequestToExplain = RequestToExplain(
+            method: "GET", url: "\(scheme)//\(authority)/", headers: [], client: request.client)
+        (valid.certificate, valid.assumesValidCredentials) = (request.certificate, request.assumesValidCredentials)
+        let connection: Explanation = try explainWithoutCluster(valid)
+        var document: ExplanationDocument = ExplanationDocument()
+        document.steps = connection.document.steps.filter { $0.step == "listener" }
+        document.record("checks", "\(error.reason)")
+        document.status = Int(error.status)
+        return Explanation(document: document, doubt: connection.doubt)
     }
 }
 

@@ -42,7 +42,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
     ) {
         (self.gateway, self.assumed) = (gateway, assumed)
         headers = request.headers(as: assumed, in: gateway, arena)
-        buffer = .allocate(byteCount: Self.bufferSize, alignment: 16)
+        buffer = .allocate(byteCount: Self.minimumBufferSize + 2 * request.bytes.count, alignment: 16)
         defer { buffer.deallocate() }
         guard let listener = listener(for: request) else { return }
         var redirected = document
@@ -223,7 +223,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
     /// Returns false if the gateway responds itself.
     private mutating func passesSteps(_ subject: Subject) -> Bool {
         let request = subject.request
-        let copy = UnsafeRawBufferPointer(arena.copy([UInt64](repeating: 0, count: Self.bufferSize / 8)))
+        let copy = UnsafeRawBufferPointer(arena.copy([UInt64](repeating: 0, count: buffer.count / 8)))
         let count = RequestVariables.write(
             request.head, of: request.bytes, request.fields, headers.trace, for: subject.plan, client: client,
             isSecure: headers.context.isHTTPS(parsed, request.fields), headers: headers,
@@ -542,7 +542,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
         return upstream
     }
 
-    private static let bufferSize = 64 << 10
+    private static let minimumBufferSize: Int = 64 << 10
 
     /// Returns the lines of the request head that the backend would receive.
     private func head(_ request: SyntheticRequest, _ plan: UnsafePointer<RoutePlan>, backend: String?) -> [String]? {
@@ -554,7 +554,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
         if case .generated = trace.context { trace.context = .none }
         var generatedID: String?
         if case .generated = trace.requestID { generatedID = configuration.tracing.requestIDField + ":" }
-        let result = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.bufferSize, alignment: 1)
+        let result = UnsafeMutableRawBufferPointer.allocate(byteCount: buffer.count, alignment: 1)
         defer { result.deallocate() }
         var headers = BackendRequestHeaders(request.head, of: request.bytes, context, trace, route, headBuffer: result)
         guard let head = headers.completeHead(request.fields) else { return nil }

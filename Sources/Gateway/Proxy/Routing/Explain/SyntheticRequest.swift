@@ -17,7 +17,9 @@ package final class SyntheticRequest {
     /// - Parameters:
     ///   - url: An absolute URL, such as `https://example.org/api?x=1`.
     ///   - headers: Complete header lines, such as `X-Beta: 1`.
-    package init(method: String, url: String, headers: [String] = []) throws(RequestToExplainError) {
+    package init(method: String, url: String, headers: [String] = [], limits: HeadLimits = .standard)
+        throws(RequestToExplainError)
+    {
         guard let scheme = ["http://", "https://"].first(where: { url.lowercased().hasPrefix($0) }) else {
             throw .invalidURL(url)
         }
@@ -36,7 +38,7 @@ package final class SyntheticRequest {
         source = .allocate(byteCount: bytes.count, alignment: 1)
         source.copyBytes(from: bytes)
         var progress = HeadParseProgress()
-        switch RequestParser.parse(source, fields: fields, progress: &progress) {
+        switch RequestParser.parse(source, fields: fields, progress: &progress, limits: limits) {
         case .complete(let head) where head.byteCount == bytes.count: self.head = head
         case .complete, .incomplete: throw .invalidRequest(.invalidFieldValue)
         case .invalid(let error): throw .invalidRequest(error)

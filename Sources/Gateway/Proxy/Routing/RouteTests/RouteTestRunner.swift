@@ -23,12 +23,21 @@ package struct RouteTestRunner {
 
     package func run(_ testCase: RouteTestCase) -> RouteTestResult {
         let explanation: Explanation
-        do throws(RequestToExplainError) { explanation = try gateway.explainWithoutCluster(testCase.request) } catch {
+        do throws(RequestToExplainError) { explanation = try explain(testCase) } catch {
             return RouteTestResult(testCase: testCase, failures: [error.description], explanation: nil)
         }
         let check: ExpectationCheck = ExpectationCheck(
             testCase: testCase, explanation: explanation, gateway: gateway, routeLabels: routeLabels)
         let failures: [String] = explanation.doubt.map { [$0] } ?? testCase.expectations.compactMap(check.failure)
         return RouteTestResult(testCase: testCase, failures: failures, explanation: explanation.document)
+    }
+
+    /// A rejection counts only for a case that expects a status. Otherwise a typo in the URL would meet `upstream: null`.
+    private func explain(_ testCase: RouteTestCase) throws(RequestToExplainError) -> Explanation {
+        do throws(RequestToExplainError) { return try gateway.explainWithoutCluster(testCase.request) } catch {
+            let expectsStatus: Bool = testCase.expectations.contains { if case .status = $0 { true } else { false } }
+            guard expectsStatus, case .invalidRequest(let reason) = error else { throw error }
+            return try gateway.explainRejection(of: testCase.request, with: reason)
+        }
     }
 }

@@ -131,6 +131,14 @@ extension Schema where Value == String {
                 throw SchemaValueError(message: "\(quoted(text)) has a control character", hint: "use \(expected)")
             }
             return text
+        }.allowingSecretReferences
+    }
+
+    /// In a case, `${secret:NAME}` is the text that stands for the secret's value.
+    private var allowingSecretReferences: Schema {
+        Schema(shape, write: write) { node, reader in
+            _ = reader.secretParts(of: node)
+            return read(node, &reader)
         }
     }
 
@@ -141,7 +149,7 @@ extension Schema where Value == String {
                 text.utf8.allSatisfy({ $0 > 0x20 })
             else { throw SchemaValueError(message: "\(quoted(text)) is not a URL", hint: "use \(expected)") }
             return text
-        }
+        }.allowingSecretReferences
     }
 }
 

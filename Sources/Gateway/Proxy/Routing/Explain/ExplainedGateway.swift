@@ -54,9 +54,14 @@ final class ExplainedGateway {
             return Explanation(
                 document: document, doubt: isClientKnown ? "identities are checked only for HTTP requests" : nil)
         }
-        let sample: SyntheticRequest = try SyntheticRequest(
-            method: request.method, url: request.url, headers: request.headers, limits: configuration.clients.limits.head)
-        return RequestRoutingExplainer(sample, as: request, in: self, usableBackends: usableBackends).explanation
+        return RequestRoutingExplainer(try parse(request), as: request, in: self, usableBackends: usableBackends)
+            .explanation
+    }
+
+    func parse(_ request: RequestToExplain) throws(RequestToExplainError) -> SyntheticRequest {
+        try SyntheticRequest(
+            method: request.method, url: request.url, headers: request.headers,
+            limits: configuration.clients.limits.head)
     }
 
     /// Without a cluster, every backend counts as usable.
@@ -67,7 +72,9 @@ final class ExplainedGateway {
     }
 
     /// Explains a request that the parser rejects with `error`, before any route is chosen.
-    func explainRejection(of request: RequestToExplain, with error: HTTPError) throws(RequestToExplainError) -> Explanation {
+    func explainRejection(of request: RequestToExplain, with error: HTTPError) throws(RequestToExplainError)
+        -> Explanation
+    {
         // A valid request to the same origin shows whether a listener would read the request at all.
         let scheme: Substring = request.url.prefix { $0 != "/" }
         let authority: Substring = request.url.dropFirst(scheme.count + 2).prefix { !"/?#".contains($0) }
@@ -99,6 +106,7 @@ struct Explanation {
     var document: ExplanationDocument = ExplanationDocument()
     /// Why the document is not about the request as it was described, so that no test may rely on it.
     var doubt: String?
+    var route: Route?
     var split: Split?
     /// Nil if no listener takes the request as HTTP.
     var response: PredictedResponse?

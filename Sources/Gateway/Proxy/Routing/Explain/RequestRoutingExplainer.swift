@@ -74,6 +74,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
             return
         }
         let route = gateway.routes[match.route]
+        explanation.route = route
         document.route = route.label
         document.part = route.part
         hasAuth = !route.behavior.auth.isEmpty

@@ -15,9 +15,14 @@ package struct RouteTestResult: Sendable {
 package struct RouteTestRunner {
     private let gateway: ExplainedGateway
     private let routeLabels: Set<String>
+    private let secretConditions: SecretConditions
 
     package init(_ configuration: GatewayConfiguration) {
-        gateway = ExplainedGateway(configuration)
+        var resolved: GatewayConfiguration = configuration
+        var resolver: SecretResolver = SecretResolver { name in SecretText.reference(to: name) }
+        resolved.resolveSecrets(with: &resolver)
+        gateway = ExplainedGateway(resolved)
+        secretConditions = SecretConditions(gateway.routes)
         routeLabels = Set(gateway.routes.map(\.label))
     }
 
@@ -28,8 +33,15 @@ package struct RouteTestRunner {
         }
         let check: ExpectationCheck = ExpectationCheck(
             testCase: testCase, explanation: explanation, gateway: gateway, routeLabels: routeLabels)
-        let failures: [String] = explanation.doubt.map { [$0] } ?? testCase.expectations.compactMap(check.failure)
+        let failures: [String] = doubt(about: explanation, of: testCase.request).map { [$0] } ?? testCase.expectations.compactMap(check.failure)
         return RouteTestResult(testCase: testCase, failures: failures, explanation: explanation.document)
+    }
+
+    /// Returns why the gateway might do otherwise than explained.
+    private func doubt(about explanation: Explanation, of request: RequestToExplain) -> String? {
+        if let doubt = explanation.doubt { return doubt }
+        guard !secretConditions.isEmpty, explanation.response != nil, let parsed = try? gateway.parse(request) else { return nil }
+        return secretConditions.doubt(about: parsed, on: explanation.route)
     }
 
     /// A rejection counts only for a case that expects a status. Otherwise a typo in the URL would meet `upstream: null`.

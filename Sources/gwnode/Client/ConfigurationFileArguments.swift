@@ -36,7 +36,8 @@ struct ConfigurationFileArguments {
     func readWithoutCluster() throws(CommandError) -> [ConfigurationFile] {
         let expanded: [ExpandedFile] = try paths.map(ExpandedFile.init(reading:))
         guard expanded.contains(where: { Self.isMainFile($0.bytes) }) else {
-            throw CommandError(.failure, "none of these files has listeners; add the main file, such as gateway.json5")
+            throw CommandError(
+                .failure, "none of these files has listeners; add the main file, such as gateway.json5, or --part NAME")
         }
         let files: [ConfigurationFile] = try named(expanded)
         try FileOwnership(files).refuseStrayFiles(mainFileInForce: [])

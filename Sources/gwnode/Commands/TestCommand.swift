@@ -10,6 +10,7 @@ struct TestCommand: Command {
         name: "test", section: .configure, operands: "FILE...", operandCount: 1...2000,
         options: [
             .list("--file", "FILE", "A gateway file or part, even if it comes from a pipe. Repeatable."),
+            .value("--part", "NAME", "Test the file without listeners as this part. The main file is then optional."),
             .value("--junit", "FILE", "Also write the results to this file as JUnit XML."),
         ],
         summary: "Checks what gateway files do with the requests of test cases.",
@@ -24,16 +25,27 @@ struct TestCommand: Command {
                 "gwnode test gateway.json5 teams/*.json5 tests/*.json5 --junit report.xml",
                 "Include parts, and report to CI"
             ),
+            ("gwnode test --part shop shop.json5 tests.json5", "Check a team's part without the main file"),
         ])
+
+    /// No certificate is read, so the files need not exist.
+    private static let assumedListeners: String = """
+        { name: "web", port: 80 },
+        { name: "https", port: 443, tls: { certificates: [{ certificate: "/assumed.crt", key: "/assumed.key" }] } }
+        """
+    private static let assumptions: String =
+        "tested without the main file, assuming that ports 80 and 443 serve the part without a redirect, and that no "
+        + "routeDefaults, grant, required policy, trusted proxy or other file's route applies"
 
     private let paths: [String]
     /// The files that `--file` names.
     private let gatewayPaths: [String]
+    private let part: String?
     private let reportPath: String?
 
     init(_ arguments: ParsedArguments) throws(UsageError) {
         (paths, gatewayPaths) = (arguments.operands, arguments.list("--file"))
-        reportPath = arguments.value("--junit")
+        (part, reportPath) = (try arguments.part(), arguments.value("--junit"))
         if reportPath == CommandLineFileIO.standardStream {
             throw UsageError("--junit needs a file, because the failures go to standard output")
         }
@@ -41,19 +53,26 @@ struct TestCommand: Command {
 
     func run() throws(CommandError) {
         let (otherPaths, caseFiles): ([String], [(name: String, cases: [RouteTestCase])]) = try readOperands()
-        let input: ConfigurationFileArguments = ConfigurationFileArguments(
-            paths: gatewayPaths + otherPaths)
-        let files: [ConfigurationFile] = try input.readWithoutCluster()
+        let (files, lacksMainFile): ([ConfigurationFile], Bool) = try readConfiguration(gatewayPaths + otherPaths)
         guard !caseFiles.isEmpty else {
             throw CommandError(.failure, "none of these files has cases; add one such as tests.json5")
         }
-        let runner: RouteTestRunner = RouteTestRunner(try ValidateCommand.proposal(of: files).assembled.merged)
+        if lacksMainFile { Terminal.writeNotice(Self.assumptions) }
+        let runner: RouteTestRunner = RouteTestRunner(
+            try ValidateCommand.proposal(of: files).assembled.merged, lacksMainFile: lacksMainFile)
         let report: RouteTestReport = RouteTestReport(
             files: caseFiles.map { RouteTestReport.File(name: $0.name, results: $0.cases.map(runner.run)) })
         Terminal.write(report.failuresText)
         if let reportPath { try CommandLineFileIO.write(Array(report.junitXML.utf8), to: reportPath, mode: 0o644) }
         guard report.failureCount == 0 else { throw CommandError(.failure, report.summary) }
         Terminal.write(report.summary + "\n")
+    }
+
+    private func readConfiguration(_ paths: [String]) throws(CommandError) -> ([ConfigurationFile], lacksMainFile: Bool)
+    {
+        guard let part else { return (try ConfigurationFileArguments(paths: paths).readWithoutCluster(), false) }
+        let files: PartFiles = try PartFiles(paths.map(ExpandedFile.init(reading:)), part: part)
+        return (try files.named(assumingListeners: Self.assumedListeners), files.lacksMainFile)
     }
 
     /// Reads the files of cases, and returns the paths of the others.

@@ -47,16 +47,14 @@ package struct ValidateCommand: Command {
         let mains = gateways.filter { ConfigurationFileArguments.isMainFile($0.bytes) }
         let parts =
             mains.count == 1 || part != nil ? gateways.filter { file in !mains.contains { $0.path == file.path } } : []
-        if part != nil, problems.isEmpty, parts.count != 1 || mains.count > 1 {
-            throw CommandError(.usage, "--part needs one file without listeners, and optionally the main file")
-        }
+        let partFiles: PartFiles? = problems.isEmpty ? try PartFiles(gateways, part: part) : nil
         for file in files where !parts.contains(where: { $0.path == file.path }) {
             let result = Self.validate(file.bytes, file: file.path) { path throws(CommandError) in
                 try CommandLineFileIO.readConfiguration(path, allowsPipes: false)
             }
             problems += Self.print(result, of: file.path)
         }
-        if !parts.isEmpty, problems.isEmpty { problems = try Self.validate(parts, named: part, with: mains.first) }
+        if let partFiles, !parts.isEmpty, problems.isEmpty { problems = try Self.validate(partFiles) }
         if !problems.isEmpty { throw CommandError(.failure, lines: problems) }
     }
 
@@ -76,25 +74,10 @@ package struct ValidateCommand: Command {
         }
     }
 
-    private static func validate(
-        _ parts: [ExpandedFile], named name: String?, with main: ExpandedFile?
-    ) throws(CommandError) -> [String] {
-        let emptyMain = Array("{ listeners: [{ name: \"web\", port: 80 }], routes: [] }".utf8)
-        var files = [
-            try ConfigurationFileArguments.file(main?.bytes ?? emptyMain, at: main?.path ?? "", name: PartName.main)
-        ]
-        let confinements = ReferenceConfinement.byPart(inMainFile: main?.bytes ?? emptyMain)
-        for part in parts {
-            let name = name ?? ConfigurationFileArguments.partName(of: part.path)
-            guard !files.contains(where: { $0.name == name }) else {
-                return ["\(part.path): another file is called \(name) too; rename one"]
-            }
-            try part.checkReferences(confinements[name])
-            files.append(try ConfigurationFileArguments.file(part.bytes, at: part.path, name: name))
-        }
-        if name == nil { try FileOwnership(files).refuseStrayFiles(mainFileInForce: []) }
+    private static func validate(_ parts: PartFiles) throws(CommandError) -> [String] {
+        let files: [ConfigurationFile] = try parts.named(assumingListeners: #"{ name: "web", port: 80 }"#)
         let notice = "checked without the main file; name it too, or use `gwnode config apply --dry-run`"
-        if main == nil { Terminal.writeNotice(notice) }
+        if parts.lacksMainFile { Terminal.writeNotice(notice) }
         let proposal = try proposal(of: files)
         let unsafeSettings: [ConfigurationProblem] = proposal.unsafeSettings(reusing: nil, on: nil).added
         guard unsafeSettings.isEmpty else { return unsafeSettings.map(\.description) }

@@ -15,9 +15,10 @@ import gwnode
 
     deinit { _ = try? ChildProcess("/bin/rm", ["-rf", directory]).wait() }
 
-    private func run(cases: String?, options: [String] = []) throws {
+    private func run(cases: String?, options: [String] = [], hasMainFile: Bool = true) throws {
         let files = [
-            "tests.json5": cases, "gateway.json5": "{ listeners: [{ name: 'web', port: 80 }], routes: [] }",
+            "tests.json5": cases,
+            "gateway.json5": hasMainFile ? "{ listeners: [{ name: 'web', port: 80 }], routes: [] }" : nil,
             "shop.json5": "{ routes: [{ name: 'cart', path: '/cart', respond: { status: 204 } }] }",
         ].compactMapValues { $0 }
         for (name, text) in files { try CommandLineFileIO.write(Array(text.utf8), to: "\(directory)/\(name)") }
@@ -26,6 +27,27 @@ import gwnode
 
     @Test func findsTheMainFileThePartsAndTheCasesInAnyOrder() throws {
         try run(cases: "{ cases: [{ request: 'http://a/cart', expect: { route: 'shop/cart', status: 204 } }] }")
+    }
+
+    @Test(arguments: ["http", "https"])
+    func checksAPartWithoutTheMainFile(scheme: String) throws {
+        let cases = "{ cases: [{ request: '\(scheme)://a/cart', expect: { route: 'sales/cart', status: 204 } }] }"
+        try run(cases: cases, options: ["--part", "sales"], hasMainFile: false)
+        #expect(throws: CommandError.self) { try self.run(cases: cases, hasMainFile: false) }
+    }
+
+    @Test(arguments: [
+        "request: 'http://a/other', expect: { status: 404 }",
+        "request: { url: 'http://a/cart', headers: { 'Content-Length': '9000000000' } }, expect: { status: 413 }",
+        "request: { url: 'http://a/cart', certificate: 'CN=anna' }, expect: { status: 204 }",
+    ])
+    func doesNotGuessWhatTheMainFileDecides(keys: String) throws {
+        let (cases, options) = ("{ cases: [{ \(keys) }] }", ["--part", "shop"])
+        let error = #expect(throws: CommandError.self) {
+            try self.run(cases: cases, options: options, hasMainFile: false)
+        }
+        #expect(error == CommandError(.failure, "1 of 1 case failed"))
+        try run(cases: cases, options: options)
     }
 
     @Test(arguments: [nil, "", "{}", "{ case: [] }"])

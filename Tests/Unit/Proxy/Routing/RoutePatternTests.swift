@@ -58,7 +58,9 @@ import Testing
     }
 
     @Test func countsTheHiddenRoutesBeyondTheFirstTwenty() throws {
-        let routes = (0..<300).map { "{ upstream: 'a', path: '/\($0)' }, " }.joined() + "{ upstream: 'a', priority: 1 }"
+        let routes =
+            (0..<300).map { "{ upstream: 'a', path: '/\($0)' }, " }.joined()
+            + "{ upstream: 'a', path: '/', priority: 1 }"
         let warnings = try RouteFile.read(routes, RouteFile.upstreams).unreachableRouteWarnings
         #expect(warnings.dropFirst(20) == ["and 280 more routes that requests do not reach"])
         #expect(abridged(warnings: Array(repeating: "a", count: 300)).dropFirst(100) == ["and 200 more warnings"])

@@ -132,7 +132,7 @@ import Testing
     @Test(arguments: [(900, 100_000, "null"), (1100, 1, "414"), (1, 140_000, "431")])
     func appliesTheConfiguredLimitsOfAHead(pathBytes: Int, headerBytes: Int, status: String) throws {
         let file = """
-            { listeners: [{ name: "http", port: 80 }], routes: [{ upstream: "10.0.0.1:80" }],
+            { listeners: [{ name: "http", port: 80 }], routes: [{ path: "/", upstream: "10.0.0.1:80" }],
               clients: { limits: { requestLineBytes: 1024, headBytes: 131072 } } }
             """
         let (path, value) = (String(repeating: "a", count: pathBytes), String(repeating: "b", count: headerBytes))
@@ -151,7 +151,7 @@ import Testing
         let backend = try TestBackend(named: "one")
         let file = """
             { listeners: [{ name: "http", port: 80 }], upstreams: [{ name: "a", backends: ["\(backend.address)"] }],
-              authProviders: [{ name: "id", type: "jwt", keys: \(TestIssuer().keys), algorithms: ["HS256"],
+              authProviders: [{ name: "id", type: "jwt", keys: '\(TestIssuer().keys)', algorithms: ["HS256"],
                 groupsClaim: "groups", claims: { scope: ["read"] } }],
               routeDefaults: { auth: ["id"], consumers: ["id/group:ops"], securityHeaders: true,
                 cors: { origins: ["https://shop.test"] }, responseHeaders: { set: { "X-Who": "at {path}" } } },

@@ -44,6 +44,8 @@ struct OneMistakeTests {
 
     @Test func everyExampleTakesPart() throws {
         for (example, byRole) in try Self.validFiles.get() where byRole.isEmpty {
+            // Files of route tests never reach a node, and have a fuzz target of their own.
+            if (try? RouteTestCase.read(Array(example.utf8), file: "")) != nil { continue }
             // An edit may rely on the earlier steps of its guide, whose test applies them in order.
             #expect(example.contains("// gateway.json5"), "no file fits around \(example)")
         }

@@ -48,7 +48,7 @@ extension ChangeReview {
         let hosts: [HostPattern] = places.map(old.host)
         guard context.survey.budget.spend(places.count), !hosts.contains(door.key.host) else { return }
         var seen: Set<HostPattern> = []
-        let others: [HostPattern] = Array(hosts.lazy.filter { seen.insert($0).inserted }.prefix(Self.maxOtherHosts))
+        let others: [HostPattern] = Array(hosts.filter { seen.insert($0).inserted }.prefix(Self.maxOtherHosts))
         for (place, host) in zip(places, hosts) where !door.route.hosts.contains(host) {
             guard let text = Self.loss(of: place, onHostOf: door, unlessOpenOn: others, context) else { continue }
             guard door.key.host.includes(host) else {

@@ -45,18 +45,18 @@ private struct ChangeSearch {
     private let survey: RouteSurvey
     /// Whether a third route can decide between two others, as one does that hides a route of its own file.
     private let hasThirdParties: Bool
+    private let grantedAreas: RouteIndex
     private var outcomes: Set<Outcome> = []
     private var seenOnListener: Set<Outcome> = []
 
-    private lazy var grantedAreas: RouteIndex = RouteIndex(
-        [survey.finders.old.grantedAreas, survey.finders.new.grantedAreas], within: survey.budget)
-
     init(_ survey: RouteSurvey) {
         self.survey = survey
+        grantedAreas = RouteIndex(
+            [survey.finders.old.grantedAreas, survey.finders.new.grantedAreas], within: survey.budget)
         let files: Versions<[RoutesOfFile]> = survey.finders.map(\.configuration.routesByFile)
         hasThirdParties =
             (files.old + files.new).contains { file in
-                file.routes.contains { route in route.everyHost || route.priority != 0 }
+                file.routes.contains(where: \.overridesSpecificity)
             } || !survey.finders.old.configuration.partGrants.isEmpty
             || !survey.finders.new.configuration.partGrants.isEmpty
     }
@@ -86,42 +86,54 @@ private struct ChangeSearch {
 
     private mutating func explore(_ scope: RouteScope, against rivals: [RouteIndex], on listener: Versions<Listener>) {
         sample([scope], on: listener)
+        // Such a route can move requests between two others, although neither shows a change with it alone.
+        let needed: Finding = hasThirdParties && overridesSpecificity(scope) ? .noChange : .knownChange
         for rival in scopes(in: rivals, overlapping: scope.key) where rival != scope {
-            deepen([scope, rival], at: scope.key.intersection(rival.key), on: listener)
+            deepen([scope, rival], at: scope.key.intersection(rival.key), after: needed, on: listener)
         }
     }
 
-    /// Samples an overlap. If that shows a change, a further route may turn it into another one. Beyond three routes, only
-    /// new changes lead further, so that their combinations do not multiply.
-    private mutating func deepen(_ met: [RouteScope], at overlap: RouteKey, on listener: Versions<Listener>) {
-        let finding: Finding = sample(met, on: listener)
-        guard hasThirdParties, finding >= (met.count == 2 ? .knownChange : .newChange) else { return }
+    private func overridesSpecificity(_ scope: RouteScope) -> Bool {
+        [survey.finders.old.index, survey.finders.new.index].contains { index in
+            index.places(overlapping: scope.key).contains { place in
+                index[place].overridesSpecificity && index.scope(at: place) == scope
+            }
+        }
+    }
+
+    /// Samples an overlap. If that shows at least what is `needed`, a further route may turn it into another change. Beyond
+    /// three routes, only new changes lead further, so that their combinations do not multiply.
+    private mutating func deepen(
+        _ met: [RouteScope], at overlap: RouteKey, after needed: Finding, on listener: Versions<Listener>
+    ) {
+        guard let finding = sample(met, on: listener), finding >= needed, hasThirdParties else { return }
         let indices: [RouteIndex] = [survey.finders.old.index, survey.finders.new.index]
         for third in scopes(in: indices, overlapping: overlap) where !met.contains(third) {
             let narrower: RouteKey = overlap.intersection(third.key)
-            if narrower != overlap { deepen(met + [third], at: narrower, on: listener) }
+            if narrower != overlap { deepen(met + [third], at: narrower, after: .newChange, on: listener) }
         }
     }
 
-    private mutating func scopes(in indices: [RouteIndex], overlapping key: RouteKey) -> [RouteScope] {
+    private func scopes(in indices: [RouteIndex], overlapping key: RouteKey) -> [RouteScope] {
         var seen: Set<RouteScope> = []
         return (indices + [grantedAreas]).flatMap { index in index.places(overlapping: key).map(index.scope) }
             .filter { scope in seen.insert(scope).inserted }
     }
 
-    /// Records the changes of requests that are within all the scopes.
+    /// Records the changes of requests that are within all the scopes. Returns nil if there is no such request.
     @discardableResult
-    private mutating func sample(_ met: [RouteScope], on listener: Versions<Listener>) -> Finding {
-        var finding: Finding = .noChange
+    private mutating func sample(_ met: [RouteScope], on listener: Versions<Listener>) -> Finding? {
+        var finding: Finding?
         survey.sampler.search(within: met) { [survey] request in
             let choices: Versions<RouteFinder.Choice?> = survey.choices(for: request, on: listener)
             let outcome: Outcome = Outcome(
                 places: [choices.old?.place, choices.new?.place],
                 refusals: [choices.old?.guardedBy != nil, choices.new?.guardedBy != nil])
+            finding = finding ?? .noChange
             if !survey.budget.isExhausted,
                 let change = RouteChange(choices, of: request, on: listener.map { $0.redirectTo ?? $0.name })
             {
-                finding = max(finding, seenOnListener.insert(outcome).inserted ? .newChange : .knownChange)
+                finding = max(finding ?? .noChange, seenOnListener.insert(outcome).inserted ? .newChange : .knownChange)
                 if outcomes.insert(outcome).inserted { changes.append(change) }
             }
             return choices.scopes + (hasThirdParties ? bystanders(of: request) : [])
@@ -130,15 +142,20 @@ private struct ChangeSearch {
     }
 
     /// A route can lose, and still decide the winner: its priority hides a route of its own file that would have won, or its
-    /// host lets a route with `everyHost` compete.
+    /// host lets a route with `everyHost` compete. A granted area decides as well, by keeping other parts out.
     private func bystanders(of request: SampleRequest) -> [RouteScope] {
         let key: RouteKey = RouteKey(host: .exact(request.host), path: request.path, isExact: true)
-        return [survey.finders.old.index, survey.finders.new.index].flatMap { index -> [RouteScope] in
+        let routes: [RouteScope] = [survey.finders.old.index, survey.finders.new.index].flatMap {
+            index -> [RouteScope] in
             let places: [RouteIndex.Place] = index.places(overlapping: key)
-            guard places.contains(where: { place in index[place].everyHost || index[place].priority != 0 }) else {
-                return []
-            }
-            return places.map(index.scope).filter { scope in survey.sampler.request(request, isWithin: scope) }
+            return places.contains { place in index[place].overridesSpecificity } ? places.map(index.scope) : []
+        }
+        return (routes + scopes(in: [], overlapping: key)).filter { scope in
+            survey.sampler.request(request, isWithin: scope)
         }
     }
+}
+
+extension Route {
+    fileprivate var overridesSpecificity: Bool { everyHost || priority != 0 }
 }

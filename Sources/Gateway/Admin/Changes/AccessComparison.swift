@@ -87,7 +87,7 @@ extension AccessComparison.Opening {
         case .authServer(let name):
             "\(subject) will admit what \(name) admits, even without credentials, because one entry of auth suffices"
         case .otherCredentials(let methods):
-            "\(subject) will admit clients that authenticate with \(listing(methods)), instead of what they need now"
+            "\(subject) will ask for \(listing(methods)) instead of what it needs now, which may admit other clients"
         case .addresses(let example):
             "\(subject) will admit clients that it refuses by their address, such as \(example)"
         case .ban: "\(subject) will admit clients that it bans now"

@@ -42,6 +42,19 @@ package struct ConfigurationDifference: Sendable {
 
     func survey() -> RouteSurvey { RouteSurvey(configurations, router, steps: steps) }
 
+    /// The same change without the routes that answer with a server error in front of others, or nil if there are none.
+    var withoutMaintenancePages: ConfigurationDifference? {
+        func isPage(_ route: Route) -> Bool { route.priority > 0 && route.errorStatus ?? 0 >= 500 }
+        let files: [RoutesOfFile] = configurations.old.routesByFile + configurations.new.routesByFile
+        guard files.contains(where: { file in file.routes.contains(where: isPage) }) else { return nil }
+        let uncovered: Versions<GatewayConfiguration> = configurations.map { configuration in
+            var result: GatewayConfiguration = configuration
+            result.routes.removeAll(where: isPage)
+            return result
+        }
+        return ConfigurationDifference(uncovered, states, router: router, steps: steps)
+    }
+
     /// Whether two routes lead to the same files or backends, whatever their upstreams are called.
     func sharesBackends(_ route: Versions<Route>) -> Bool {
         let old: [String] = route.old.upstreams.flatMap { upstreams.old[$0]?.entries ?? [] }
@@ -78,7 +91,9 @@ package struct ConfigurationDifference: Sendable {
     var activatedUpstreams: [Upstream] {
         // The results of probes would show a part the backends of other files.
         if routes.contains(where: { $0.new?.isConfined == true }) { return [] }
-        return Set(upstreamSwitches.flatMap(\.upstreams.added)).sorted().compactMap { name in
+        let takers: [String] = routes.filter { $0.old?.servesContent == true }.flatMap { $0.new?.activeUpstreams ?? [] }
+        let unused: Set<String> = Set(takers).subtracting(configurations.old.routedUpstreams)
+        return unused.union(upstreamSwitches.flatMap(\.upstreams.added)).sorted().compactMap { name in
             upstreams.differ(in: { $0[name] }) ? nil : upstreams.new[name]
         }
     }

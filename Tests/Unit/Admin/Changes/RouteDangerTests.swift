@@ -38,13 +38,31 @@ import Testing
         ("path: '/a', allow: OFFICE", "path: '/a', allow: ['10.1.0.0/16', '0.0.0.0/1']", "by their address"),
         ("path: '/a', AUTH, consumers: ['anna']", "path: '/a', AUTH", "limited to the consumers"),
         ("path: '/a', AUTH", "OLD; path: '/a/b', OTHER", "the route /a/b lacks"),
-        ("path: '/a', AUTH", "path: '/a', auth: ['basic']", "instead of what they need now"),
+        ("path: '/a', AUTH", "path: '/a', auth: ['basic']", "instead of what it needs now"),
         ("path: '/a', AUTH", "path: '/a', respond: { status: 503 }", "once it serves again"),
         (
             "path: '/'; path: '/a', respond: { status: 403 }", "OLD; host: 'a.test', path: '/a/b'",
             "which refuse them now"
         ),
-        ("path: '/'; path: '/a', AUTH", "OLD; path: '/v2', rewrite: '/'", "rewrite of /v2 leads to /a"),
+        ("path: '/'; path: '/a', AUTH", "OLD; path: '/v2', rewrite: '/'", "/v2 leads to /a"),
+        ("path: '/'; path: '/a', AUTH; path: '/', priority: 9, respond: { status: 503 }", "path: '/'", "(auth)"),
+        ("path: '/'; path: '/a', AUTH", "path: '/', respond: { status: 503 }", "once it serves again"),
+        (
+            "path: '/b', rewrite: '/'; path: '/b/a', rewrite: '/a', AUTH", "OLD; path: '/v2', rewrite: '/'",
+            "/v2 leads to /b/a"
+        ),
+        ("path: '/b/a', rewrite: '/a', AUTH", "OLD; path: '/'", "/ leads to /b/a"),
+        ("host: 'a.test'; host: 'a.test', path: '/a', respond: { status: 403 }", "OLD; path: '/'", "other hosts"),
+        (
+            "path: '/'; path: '/a', AUTH; path: '/v2', rewrite: '/', OTHER",
+            "path: '/'; path: '/a', AUTH; path: '/v2', rewrite: '/'",
+            "/v2 leads to /a"
+        ),
+        (
+            "host: 'a.test', path: '/a', AUTH; path: '/', OTHER", "host: 'a.test', path: '/a', AUTH; path: '/'",
+            "other hosts"
+        ),
+        ("path: '/'", "OLD; path: '/a', auth: ['dead']", "auth server idle"),
         ("path: '/'; path: '/a', AUTH", "OLD; path: '/{x}/b', rewrite: { path: '/a/b{rest}' }", "leads to /a"),
         (
             "path: '/'; path: '/a', AUTH; path: '/b', rewrite: '/c'",
@@ -98,6 +116,8 @@ import Testing
 
     @Test(arguments: [
         ("path: '/a', AUTH", "OLD; path: '/b'"),
+        ("path: '/api', rewrite: '/', AUTH", "OLD; path: '/health'"),
+        ("path: '/'; path: '/a', AUTH", "OLD; path: '/', priority: 9, respond: { status: 503 }"),
         ("path: '/', deny: ['192.0.2.7']", "OLD; path: '/b', OTHER"),
         ("path: '/'; path: '/a', AUTH", "OLD; path: '/v2', rewrite: '/', OTHER"),
         ("path: '/'; path: '/a', AUTH", "OLD; path: '/v2', rewrite: '/'; path: '/v2/a', rewrite: '/a', AUTH"),
@@ -157,6 +177,12 @@ import Testing
         #expect(
             review.harms == review.dangers && review.dangers.map { $0.contains(danger) } == (danger == "" ? [] : [true])
         )
+    }
+
+    @Test func anUnusedUpstreamIsProbedWhenANewRouteTakesRequestsToIt() throws {
+        let difference = try ChangedCluster(["main": Self.file("path: '/'")])
+            .difference(["main": Self.file("path: '/'; path: '/a', OTHER")])
+        #expect(ProbePlan(difference).backends.map(\.upstream.name) == ["other"])
     }
 
     @Test func equalEffectsShareALine() throws {

@@ -7,7 +7,7 @@ extension ChangeReview {
         guard let before = change.choices.old, let after = change.choices.new, after.guardedBy == nil else { return }
         let route: Versions<Route> = Versions(before.guardedBy ?? before.route, after.route)
         if let status = route.new.errorStatus {
-            if status >= 500, change.isEdit { judgeMaintenance(route, requests, context) }
+            if status >= 500, change.isEdit || context.isRemoval(change) { judgeMaintenance(route, requests, context) }
             return
         }
         if let status = route.old.errorStatus {
@@ -31,6 +31,19 @@ extension ChangeReview {
         let endsService: Bool =
             context.isRemoval(change) && !context.isAddition(change) && !context.difference.sharesBackends(route)
         report(text, isDanger: opening != .ban && !endsService)
+    }
+
+    /// While a maintenance page hides the routes, no request shows what a change does to them. So they are compared without it.
+    mutating func judgeExposureBehindMaintenance(_ context: RouteContext) {
+        guard let difference = context.difference.withoutMaintenancePages else { return }
+        let uncovered: RouteContext = RouteContext(difference, context.forecast)
+        var review: ChangeReview = ChangeReview()
+        for change in difference.routes {
+            review.judgeExposure(change, as: NamedRequests([change.requests]), uncovered)
+        }
+        review.judgeSecondWaysIn(uncovered)
+        review.judgeCompleteness(uncovered)
+        dangers += review.dangers
     }
 
     /// The rules must stay while a route answers with an error, because no later review would see them go.

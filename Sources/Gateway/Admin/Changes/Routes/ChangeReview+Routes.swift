@@ -16,6 +16,7 @@ extension ChangeReview {
         }
         judgeIdleEdits(routing.idleEdits, context)
         judgeSecondWaysIn(context)
+        judgeExposureBehindMaintenance(context)
     }
 
     mutating func judgeCompleteness(_ context: RouteContext) {
@@ -70,6 +71,7 @@ extension ChangeReview {
     ) {
         let (old, new): (Route, Route) = (route.old, route.new)
         judgeBackends(route, requests, isNewSite: context.isNewSite(change), context)
+        judgeAuthServers(route, requests, context)
         guard let before = change.choices.old?.key, !context.isNewSite(change) else { return }
         if route.sharesContent {
             judgeLimits(route, requests, context.difference.configurations.new)

@@ -3,8 +3,7 @@ import Posix
 
 /// Finds protected content that a change makes available to requests which have had no route to it.
 extension ChangeReview {
-    /// A request is tried on this many other hosts to learn whether it is open already.
-    private static let maxOtherHosts: Int = 4
+    private static let maxHostsOfOneSite: Int = 4
 
     mutating func judgeSecondWaysIn(_ context: RouteContext) {
         let old: RouteIndex = context.survey.finders.old.index
@@ -12,15 +11,15 @@ extension ChangeReview {
         var seen: Set<RouteIndex.Place> = []
         for change in context.difference.routes {
             guard let door = change.choices.new, door.route.servesContent,
-                moved.contains(door.scope) || change.old?.behavior.rewrite != door.route.behavior.rewrite,
+                moved.contains(door.scope) || change.old?.action != door.route.action
+                    || change.old?.behavior.rewrite != door.route.behavior.rewrite,
                 seen.insert(door.place).inserted
             else { continue }
             judgeRewrite(of: door, reachedBy: change.sample, context)
-            if context.isAdded(door.key) {
-                judgeAliases(of: door, context)
-                judgeNewHost(of: door, context)
-            }
+            if context.isAdded(door.key) { judgeAliases(of: door, context) }
+            for site in context.formerSites(of: door.route) { judgeNewHost(of: door, for: site, context) }
             if door.route.admitsOnlyKnownClients { continue }
+            judgeRewrittenRules(behind: door, reachedBy: change.sample, context)
             for place in old.places(overlapping: door.key) {
                 judgeConditions(of: old[place], old.scope(at: place), lostBy: door, context)
             }
@@ -42,14 +41,23 @@ extension ChangeReview {
     }
 
     /// Backends that get a further host may serve the same site under it. They certainly do if it includes the site's name.
-    private mutating func judgeNewHost(of door: RouteFinder.Choice, _ context: RouteContext) {
+    private mutating func judgeNewHost(
+        of door: RouteFinder.Choice, for site: RouteContext.Site, _ context: RouteContext
+    ) {
+        guard !site.hosts.contains(door.key.host), context.survey.budget.spend(1) else { return }
         let old: RouteIndex = context.survey.finders.old.index
-        let places: [RouteIndex.Place] = context.formerPlaces(serving: door.route)
-        let hosts: [HostPattern] = places.map(old.host)
-        guard context.survey.budget.spend(places.count), !hosts.contains(door.key.host) else { return }
-        var seen: Set<HostPattern> = []
-        let others: [HostPattern] = Array(hosts.filter { seen.insert($0).inserted }.prefix(Self.maxOtherHosts))
-        for (place, host) in zip(places, hosts) where !door.route.hosts.contains(host) {
+        let refusals: [RouteIndex.Place] = old.places(overlapping: door.key).filter { place in
+            old[place].refusesAll && site.hosts.contains(old.host(at: place)) && !old.scope(at: place).key.isWholeSite
+        }
+        // Backends with more hosts than this serve many sites, which says that they tell them apart.
+        let rules: [RouteIndex.Place] =
+            site.hosts.count <= Self.maxHostsOfOneSite || door.key.host.exactName == nil ? site.rules : []
+        if refusals.isEmpty, rules.isEmpty { return }
+        let others: [HostPattern] = Array(
+            site.hosts.sorted { $0.description < $1.description }.prefix(Self.maxHostsOfOneSite))
+        for place in refusals + rules {
+            let host: HostPattern = old.host(at: place)
+            if door.route.hosts.contains(host) { continue }
             guard let text = Self.loss(of: place, onHostOf: door, unlessOpenOn: others, context) else { continue }
             guard door.key.host.includes(host) else {
                 return warnings.append("\(text), which has the same backends as \(host)")
@@ -105,20 +113,52 @@ extension ChangeReview {
         for place in direct {
             let key: RouteKey = finders.old.index.scope(at: place).key
             if key.isWholeSite, finders.old.index[place].refusesAll { continue }
-            let isOpen: Bool = context.listeners.contains { listener in
-                context.isBypassed(place, of: finders.old, on: listener.old.name, within: [target]) { request in
-                    var outer: SampleRequest = request
-                    let rest: Substring = request.path.dropFirst(base == "/" ? 0 : base.count)
-                    outer.path = target.key.isExact ? sample.path : door.key.prefix(of: sample) + rest
-                    let choices: Versions<RouteFinder.Choice?> = context.survey.choices(for: outer, on: listener)
-                    let wasOpen: Bool =
-                        choices.old?.route.behavior.rewrite == door.route.behavior.rewrite
-                        && context.bypasses(finders.old.index[place], through: choices.old)
-                    return choices.new?.route == door.route && !wasOpen ? choices.new : nil
-                }
+            judgeDetour(to: place, within: target, through: door, context) { path in
+                target.key.isExact
+                    ? sample.path : door.key.prefix(of: sample) + path.dropFirst(base == "/" ? 0 : base.count)
             }
-            if isOpen { dangers.append("the rewrite of \(door.key) leads to \(key), without its access rules") }
         }
+    }
+
+    /// A wide route also gives the backends those paths that protected routes reach by a rewrite.
+    private mutating func judgeRewrittenRules(
+        behind door: RouteFinder.Choice, reachedBy sample: SampleRequest, _ context: RouteContext
+    ) {
+        let rewrite: RouteRewrite = door.route.behavior.rewrite
+        let prefix: String = door.key.prefix(of: sample)
+        guard !door.key.isExact, !rewrite.changesPath || rewrite.literalTarget?.keepsRest == true else { return }
+        let base: [Substring] = (rewrite.literalTarget?.path ?? prefix).split(separator: "/")
+        var area: RouteScope = door.scope
+        (area.key.path, area.key.match.path) = ("/", nil)
+        for (place, target) in context.formerSites(of: door.route).flatMap(\.rewrittenRules) {
+            let segments: [Substring] = target.split(separator: "/")
+            guard context.survey.budget.spend(1), segments.starts(with: base) else { continue }
+            judgeDetour(to: place, within: area, through: door, context) { _ in
+                prefix + "/" + segments.dropFirst(base.count).joined(separator: "/")
+            }
+        }
+    }
+
+    /// - Parameter outerPath: Returns the path by which the door reaches what the protected route serves for a path.
+    private mutating func judgeDetour(
+        to place: RouteIndex.Place, within area: RouteScope, through door: RouteFinder.Choice, _ context: RouteContext,
+        outerPath: (String) -> String
+    ) {
+        let old: RouteFinder = context.survey.finders.old
+        let isOpen: Bool = context.listeners.contains { listener in
+            context.isBypassed(place, of: old, on: listener.old.name, within: [area]) { request in
+                var outer: SampleRequest = request
+                outer.path = outerPath(request.path)
+                let choices: Versions<RouteFinder.Choice?> = context.survey.choices(for: outer, on: listener)
+                let wasOpen: Bool =
+                    choices.old?.route.behavior.rewrite == door.route.behavior.rewrite
+                    && context.bypasses(old.index[place], through: choices.old)
+                return choices.new?.route == door.route && !wasOpen ? choices.new : nil
+            }
+        }
+        guard isOpen else { return }
+        dangers.append(
+            "through a rewrite, \(door.key) leads to \(old.index.scope(at: place).key), without its access rules")
     }
 
     /// The host counts before the path, so new rules without a host miss a site that another file serves. Within one file,
@@ -203,7 +243,7 @@ extension RouteRewrite {
     fileprivate var changesPath: Bool { prefix != nil || path != nil }
 
     /// The path that backends get, and whether the rest of the request's path follows it. It is nil if it has other placeholders.
-    fileprivate var literalTarget: (path: String, keepsRest: Bool)? {
+    var literalTarget: (path: String, keepsRest: Bool)? {
         guard let parts = (prefix ?? path)?.parts.filter({ part in part != .variable(.query) }) else { return nil }
         let keepsRest: Bool = prefix != nil || parts.last == .variable(.rest)
         var text: String = ""

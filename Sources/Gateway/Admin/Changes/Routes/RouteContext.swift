@@ -2,6 +2,22 @@ import Model
 
 /// What the judgements of routes share.
 final class RouteContext {
+    /// The routes that serve one upstream or directory.
+    struct Site {
+        private(set) var hosts: Set<HostPattern> = []
+        /// The places that have access rules.
+        private(set) var rules: [RouteIndex.Place] = []
+        /// Those among them that rewrite the path, each with the path that the backends get.
+        private(set) var rewrittenRules: [(place: RouteIndex.Place, target: String)] = []
+
+        fileprivate mutating func add(_ place: RouteIndex.Place, of route: Route) {
+            hosts.insert(route.hosts[place.host])
+            guard route.hasAccessRules else { return }
+            rules.append(place)
+            if let target = route.behavior.rewrite.literalTarget?.path { rewrittenRules.append((place, target)) }
+        }
+    }
+
     let difference: ConfigurationDifference
     let forecast: BackendForecast
     let networks: NetworkRuleComparison
@@ -16,14 +32,15 @@ final class RouteContext {
     private(set) lazy var listeners: [Versions<Listener>] = survey.listeners.filter { pair in pair.new.redirectTo == nil
     }
 
-    /// The places of the old routes, by their upstreams and directories.
-    private lazy var formerPlaces: [String: [RouteIndex.Place]] = {
+    /// How the old routes serve each upstream and directory.
+    private lazy var formerSites: [String: Site] = {
         let index: RouteIndex = survey.finders.old.index
-        var places: [String: [RouteIndex.Place]] = [:]
+        var sites: [String: Site] = [:]
         for place in index.places(where: \.servesContent) {
-            for content in index[place].contents { places[content, default: []].append(place) }
+            let route: Route = index[place]
+            for content in route.contents { sites[content, default: Site()].add(place, of: route) }
         }
-        return places
+        return sites
     }()
 
     init(_ difference: ConfigurationDifference, _ forecast: BackendForecast) {
@@ -43,7 +60,7 @@ final class RouteContext {
             })
     }
 
-    func formerPlaces(serving route: Route) -> [RouteIndex.Place] { route.contents.flatMap { formerPlaces[$0] ?? [] } }
+    func formerSites(of route: Route) -> [Site] { route.contents.compactMap { content in formerSites[content] } }
 
     func isAdded(_ key: RouteKey) -> Bool { addedKeys.contains(key) }
 

@@ -77,7 +77,7 @@ private let gatewayFile = """
         ("ROUTE", "{ path: '/', respond: { status: 404 } },"),
         ("{ host: 'shop.test', path: '/', match: { headers: { 'X-Beta': '1' } }, upstream: 'api' },", ""),
         ("'blog.test'", "'*.test'"),
-        ("path: '/', upstream: 'api'", "path: '/', upstream: 'app'"),
+        ("'X-Beta': '1' } }, upstream: 'api'", "'X-Beta': '1' } }, upstream: 'app'"),
         ("{id}", "{user}"),
         ("SHOP", "name: 'shop'"),
         ("SHOP", "compression: {}"),
@@ -277,7 +277,10 @@ private let gatewayFile = """
         #expect(harms.contains { $0.contains(harm) }, "\(harms)")
     }
 
-    @Test(arguments: [("SHOP", "allow: [ ]"), ("'10.0.1.1:80'", "'10.0.1.1:80', '10.0.1.2:800'")])
+    @Test(arguments: [
+        ("SHOP", "allow: [ ]"), ("path: '/', upstream: 'api'", "path: '/', upstream: 'app'"),
+        ("'10.0.1.1:80'", "'10.0.1.1:80', '10.0.1.2:800'"),
+    ])
     func whatTakesNothingAwayIsOnlyAWarning(old: String, new: String) throws {
         let review = try review(old, new)
         #expect(review.harms == [] && review.warnings.count == 1)

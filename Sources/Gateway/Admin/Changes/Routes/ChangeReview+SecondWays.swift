@@ -44,20 +44,19 @@ extension ChangeReview {
     private mutating func judgeNewHost(
         of door: RouteFinder.Choice, for site: RouteContext.Site, _ context: RouteContext
     ) {
-        guard !site.hosts.contains(door.key.host), context.survey.budget.spend(1) else { return }
+        if site.hosts.contains(door.key.host) { return }
         let old: RouteIndex = context.survey.finders.old.index
-        let refusals: [RouteIndex.Place] = old.places(overlapping: door.key).filter { place in
-            old[place].refusesAll && site.hosts.contains(old.host(at: place)) && !old.scope(at: place).key.isWholeSite
-        }
         // Backends with more hosts than this serve many sites, which says that they tell them apart.
-        let rules: [RouteIndex.Place] =
-            site.hosts.count <= Self.maxHostsOfOneSite || door.key.host.exactName == nil ? site.rules : []
-        if refusals.isEmpty, rules.isEmpty { return }
-        let others: [HostPattern] = Array(
-            site.hosts.sorted { $0.description < $1.description }.prefix(Self.maxHostsOfOneSite))
-        for place in refusals + rules {
+        let others: [HostPattern] =
+            site.hosts.count > Self.maxHostsOfOneSite ? [] : site.hosts.sorted { $0.description < $1.description }
+        let places: [RouteIndex.Place] = ([door.key.host] + others).flatMap { host in
+            old.places(overlapping: RouteKey(host: host, path: door.key.path, isExact: door.key.isExact))
+        }
+        for place in Set(places).sorted() {
             let host: HostPattern = old.host(at: place)
-            if door.route.hosts.contains(host) { continue }
+            let isSiteRefusal: Bool = door.key.host.includes(host) && !old.scope(at: place).key.isWholeSite
+            guard site.hosts.contains(host), !door.route.hosts.contains(host), !old[place].refusesAll || isSiteRefusal
+            else { continue }
             guard let text = Self.loss(of: place, onHostOf: door, unlessOpenOn: others, context) else { continue }
             guard door.key.host.includes(host) else {
                 return warnings.append("\(text), which has the same backends as \(host)")

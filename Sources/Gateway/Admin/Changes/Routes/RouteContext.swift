@@ -5,16 +5,13 @@ final class RouteContext {
     /// The routes that serve one upstream or directory.
     struct Site {
         private(set) var hosts: Set<HostPattern> = []
-        /// The places that have access rules.
-        private(set) var rules: [RouteIndex.Place] = []
-        /// Those among them that rewrite the path, each with the path that the backends get.
+        /// The places that have access rules and rewrite the path, each with the path that the backends get.
         private(set) var rewrittenRules: [(place: RouteIndex.Place, target: String)] = []
 
         fileprivate mutating func add(_ place: RouteIndex.Place, of route: Route) {
             hosts.insert(route.hosts[place.host])
-            guard route.hasAccessRules else { return }
-            rules.append(place)
-            if let target = route.behavior.rewrite.literalTarget?.path { rewrittenRules.append((place, target)) }
+            guard let target = route.behavior.rewrite.literalTarget?.path, route.hasAccessRules else { return }
+            rewrittenRules.append((place, target))
         }
     }
 

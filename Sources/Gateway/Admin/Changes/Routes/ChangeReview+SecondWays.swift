@@ -165,7 +165,8 @@ extension ChangeReview {
     private mutating func judgeRulesBehindOtherFiles(_ context: RouteContext) {
         let finder: RouteFinder = context.survey.finders.new
         guard finder.configuration.routesByFile.count > 1 else { return }
-        for scope in context.difference.routing.movedScopes where scope.key.host.exactName == nil {
+        for scope in context.difference.routing.movedScopes
+        where scope.key.host.exactName == nil && context.isAdded(scope.key) {
             let places: [RouteIndex.Place] = finder.index.places(overlapping: scope.key)
             guard let own = places.first(where: { place in finder.index.scope(at: place) == scope }),
                 finder.index[own].hasAccessRules, finder.index[own].servesContent

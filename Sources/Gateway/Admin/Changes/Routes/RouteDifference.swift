@@ -48,6 +48,9 @@ private struct ChangeSearch {
     private let grantedAreas: RouteIndex
     private var outcomes: Set<Outcome> = []
     private var seenOnListener: Set<Outcome> = []
+    private var sampledOverlaps: Set<Set<RouteScope>> = []
+    /// Overlapping routes lead to the same few requests again and again.
+    private var answers: [SampleRequest: (finding: Finding, deciders: [RouteScope])] = [:]
 
     init(_ survey: RouteSurvey) {
         self.survey = survey
@@ -62,7 +65,7 @@ private struct ChangeSearch {
     }
 
     mutating func run(_ edited: EditedRoutes, on listener: Versions<Listener>) {
-        seenOnListener = []
+        (seenOnListener, sampledOverlaps, answers) = ([], [], [:])
         let indices: Versions<RouteIndex> = survey.finders.map(\.index)
         for scope in edited.moved.old { explore(scope, against: [indices.new], on: listener) }
         for scope in edited.moved.new { explore(scope, against: [indices.old], on: listener) }
@@ -110,7 +113,9 @@ private struct ChangeSearch {
         let indices: [RouteIndex] = [survey.finders.old.index, survey.finders.new.index]
         for third in scopes(in: indices, overlapping: overlap) where !met.contains(third) {
             let narrower: RouteKey = overlap.intersection(third.key)
-            if narrower != overlap { deepen(met + [third], at: narrower, after: .newChange, on: listener) }
+            if narrower != overlap, sampledOverlaps.insert(Set(met + [third])).inserted {
+                deepen(met + [third], at: narrower, after: .newChange, on: listener)
+            }
         }
     }
 
@@ -124,21 +129,29 @@ private struct ChangeSearch {
     @discardableResult
     private mutating func sample(_ met: [RouteScope], on listener: Versions<Listener>) -> Finding? {
         var finding: Finding?
-        survey.sampler.search(within: met) { [survey] request in
-            let choices: Versions<RouteFinder.Choice?> = survey.choices(for: request, on: listener)
-            let outcome: Outcome = Outcome(
-                places: [choices.old?.place, choices.new?.place],
-                refusals: [choices.old?.guardedBy != nil, choices.new?.guardedBy != nil])
-            finding = finding ?? .noChange
-            if !survey.budget.isExhausted,
-                let change = RouteChange(choices, of: request, on: listener.map { $0.redirectTo ?? $0.name })
-            {
-                finding = max(finding ?? .noChange, seenOnListener.insert(outcome).inserted ? .newChange : .knownChange)
-                if outcomes.insert(outcome).inserted { changes.append(change) }
-            }
-            return choices.scopes + (hasThirdParties ? bystanders(of: request) : [])
+        var avoided: Set<[RouteScope]> = []
+        let sampler: RequestSampler = survey.sampler
+        sampler.search(within: met) { request in
+            let answer: (finding: Finding, deciders: [RouteScope]) = answers[request] ?? ask(request, on: listener)
+            if hasThirdParties { answers[request] = (min(answer.finding, .knownChange), answer.deciders) }
+            finding = max(finding ?? .noChange, answer.finding)
+            // The ways to avoid several routes multiply, so each combination of routes is avoided only once.
+            return avoided.insert(answer.deciders).inserted ? answer.deciders : []
         }
         return finding
+    }
+
+    private mutating func ask(_ request: SampleRequest, on listener: Versions<Listener>) -> (Finding, [RouteScope]) {
+        let choices: Versions<RouteFinder.Choice?> = survey.choices(for: request, on: listener)
+        let deciders: [RouteScope] = choices.scopes + (hasThirdParties ? bystanders(of: request) : [])
+        guard !survey.budget.isExhausted,
+            let change = RouteChange(choices, of: request, on: listener.map { $0.redirectTo ?? $0.name })
+        else { return (.noChange, deciders) }
+        let outcome: Outcome = Outcome(
+            places: [choices.old?.place, choices.new?.place],
+            refusals: [choices.old?.guardedBy != nil, choices.new?.guardedBy != nil])
+        if outcomes.insert(outcome).inserted { changes.append(change) }
+        return (seenOnListener.insert(outcome).inserted ? .newChange : .knownChange, deciders)
     }
 
     /// A route can lose, and still decide the winner: its priority hides a route of its own file that would have won, or its

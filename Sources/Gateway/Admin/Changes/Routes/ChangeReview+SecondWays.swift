@@ -104,14 +104,19 @@ extension ChangeReview {
         var target: RouteScope = door.scope
         (target.key.path, target.key.isExact) = (base, door.key.isExact || !keepsRest)
         target.key.match.path = nil
-        let direct: [RouteIndex.Place] = finders.old.index.places(overlapping: target.key).filter { place in
-            !finders.old.index[place].behavior.rewrite.changesPath
+        var (shared, refusals): ([RouteIndex.Place], [RouteIndex.Place]) = ([], [])
+        var sharesBackends: [RouteAction: Bool] = [:]
+        for place in finders.old.index.places(overlapping: target.key) {
+            let route: Route = finders.old.index[place]
+            if route.behavior.rewrite.changesPath { continue }
+            let shares: Bool =
+                sharesBackends[route.action] ?? context.difference.sharesBackends(Versions(route, door.route))
+            sharesBackends[route.action] = shares
+            if shares { shared.append(place) }
+            if route.refusesAll, !finders.old.index.scope(at: place).key.isWholeSite { refusals.append(place) }
         }
-        guard direct.contains(where: { context.difference.sharesBackends(Versions(finders.old.index[$0], door.route)) })
-        else { return }
-        for place in direct {
-            let key: RouteKey = finders.old.index.scope(at: place).key
-            if key.isWholeSite, finders.old.index[place].refusesAll { continue }
+        // The refusals of a host are about these backends only if it has a plain route to them.
+        for place in shared.isEmpty ? [] : shared + refusals {
             judgeDetour(to: place, within: target, through: door, context) { path in
                 target.key.isExact
                     ? sample.path : door.key.prefix(of: sample) + path.dropFirst(base == "/" ? 0 : base.count)

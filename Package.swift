@@ -62,6 +62,8 @@ let selfContained: [LinkerSetting] = [
 
 let gatewayModules: [Target.Dependency] = ["HTTP", "Model", "Proxy", "Configuration", "State", "Control", "Admin"]
 
+let simulations: [Target.Dependency] = ["Simulation", "FailoverSimulation"]
+
 let gatewayTestSupport: [Target.Dependency] = [
     "AllocationCounter", "CCompression", "CLinux", "CNGHTTP2", "COpenSSL", "NameServer", "Ports", "Posix", "Raft",
     "TLS",
@@ -144,7 +146,7 @@ let package = Package(
             path: "Tests/Simulation/Failover",
             swiftSettings: strict),
         .executableTarget(
-            name: "soak", dependencies: ["Simulation", "FailoverSimulation", "Posix"], path: "Tests/Simulation/Soak",
+            name: "soak", dependencies: simulations + ["Posix"], path: "Tests/Simulation/Soak",
             swiftSettings: strict),
         .target(name: "AllocationCounter", path: "Tests/Support/AllocationCounter"),
         .target(name: "Harness", path: "Tests/Support/Harness"),
@@ -189,7 +191,7 @@ let package = Package(
             path: "Tests/Unit/Raft",
             swiftSettings: smallTest),
         .testTarget(
-            name: "SimulationTests", dependencies: ["Posix", "Raft", "Simulation", "FailoverSimulation", "VirtualIP"],
+            name: "SimulationTests", dependencies: simulations + ["Posix", "Raft", "VirtualIP"],
             path: "Tests/Simulation/Suites",
             swiftSettings: smallTest),
         .testTarget(

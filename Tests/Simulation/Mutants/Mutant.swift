@@ -1,10 +1,9 @@
-/// A classic bug, expressed as a source change to Raft or the virtual addresses. In `mutated`,
-/// `MUTANT` stands for the condition that enables the bug.
+/// A classic bug, expressed as a change of the sources. In `mutated`, `MUTANT` stands for the condition that enables the bug.
 struct Mutant {
     var name: String
     /// The place where the bug was seen, or the rule that it breaks.
     var source: String
-    /// The name of a file in any folder of Sources/Raft or Sources/VirtualIP.
+    /// The name of a file below Sources, with as many of its folders as make it unique.
     var file: String
     var original: String
     var mutated: String
@@ -13,4 +12,6 @@ struct Mutant {
     var firstSeed: UInt64 = 1
     /// The function of `Hunt` that runs a written scenario, for a bug that random faults rarely show.
     var scenario: String?
+
+    func changes(_ path: String) -> Bool { path.hasSuffix("/" + file) }
 }

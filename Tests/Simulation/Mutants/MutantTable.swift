@@ -157,7 +157,7 @@ private let readMutants = [
 
 private let snapshotMutants = [
     Mutant(
-        name: "membership missing from the snapshot", source: "dissertation, section 5.1", file: "Log.swift",
+        name: "membership missing from the snapshot", source: "dissertation, section 5.1", file: "Core/Log.swift",
         original:
             "memberships = [MembershipRecord(index: snapshot.index, membership: snapshot.membership)]\n"
             + "    }\n\n    /// Discards",
@@ -194,7 +194,7 @@ private let membershipMutants = [
         mutated: "isJoint && !MUTANT ? min(reached(by: voters), reached(by: outgoingVoters)) : reached(by: voters)",
         firstSeed: 311),
     Mutant(
-        name: "a truncated membership stays in force", source: "dissertation, section 4.1", file: "Log.swift",
+        name: "a truncated membership stays in force", source: "dissertation, section 4.1", file: "Core/Log.swift",
         original: "memberships.removeAll { $0.index >= first }",
         mutated: "if !MUTANT { memberships.removeAll { $0.index >= first } }", firstSeed: 249),
     Mutant(

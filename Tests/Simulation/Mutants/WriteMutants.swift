@@ -1,8 +1,8 @@
 import Glibc
 import Posix
 
-/// Generates a separate package in which the modules `Raft` and `VirtualIP` contain every mutant, each
-/// behind a runtime switch. The switches exist only in that copy, so no build of the project can contain them.
+/// Generates a separate package whose sources contain every mutant, each behind a runtime switch.
+/// The switches exist only in that copy, so no build of the project can contain them.
 ///
 /// Usage: `write-mutants PROJECT OUTPUT`.
 @main
@@ -21,28 +21,20 @@ enum WriteMutants {
             exit(2)
         }
         let (project, output) = (CommandLine.arguments[1], CommandLine.arguments[2])
-        for folder in ["Sources/Hunt", "Tests/Simulation"] { try makeDirectories(output + "/" + folder) }
-        for folder in [
-            "Sources/CLinux", "Sources/COpenSSL", "Sources/Posix", "Sources/TLS", "Tests/Simulation/Raft",
-            "Tests/Simulation/Failover",
-        ] {
-            unlink(output + "/" + folder)
-            guard symlink(project + "/" + folder, output + "/" + folder) == 0 else { throw SystemError("symlink") }
-        }
-        let files = try ["Sources/Raft", "Sources/VirtualIP"].flatMap {
-            try copy(project + "/" + $0, to: output + "/" + $0)
-        }
-        for (mutant, _) in all where !files.contains(mutant.file) {
+        try makeDirectories(output + "/Sources/Hunt")
+        for folder in ["Tests", "benchmarks"] { try link(project + "/" + folder, at: output + "/" + folder) }
+        let files = try copy(project + "/Sources", to: output + "/Sources")
+        for (mutant, _) in all where !files.contains(where: mutant.changes) {
             print("mutant \"\(mutant.name)\": there is no file \(mutant.file); was it renamed?")
             exit(1)
         }
-        try write(switches, to: output + "/Sources/Raft/Switches.swift")
+        try write(switches, to: output + "/Sources/Posix/Switches.swift")
         try write(table, to: output + "/Sources/Hunt/Table.swift")
         try write(read(project + "/Tests/Simulation/Mutants/Hunt/Hunt.swift"), to: output + "/Sources/Hunt/Hunt.swift")
-        try write(manifest, to: output + "/Package.swift")
+        try write(read(project + "/Package.swift") + huntTarget, to: output + "/Package.swift")
     }
 
-    /// Copies the Swift files below a folder, inserts their mutants, and returns their names.
+    /// Copies the Swift files below a folder, inserts their mutants, and returns their paths. Other files are linked.
     private static func copy(_ source: String, to target: String) throws -> [String] {
         try makeDirectories(target)
         var files: [String] = []
@@ -52,15 +44,21 @@ enum WriteMutants {
             let file = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
                 pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
             }
-            if !file.contains(".") { files += try copy(source + "/" + file, to: target + "/" + file) }
-            guard file.hasSuffix(".swift") else { continue }
-            var text = try read(source + "/" + file)
-            for (number, (mutant, _)) in all.enumerated() where mutant.file == file {
-                // The switches are in the module Raft.
-                text = (source.contains("Sources/VirtualIP") ? "import Raft\n" : "") + replace(mutant, number, in: text)
+            guard !file.hasPrefix(".") else { continue }
+            let (path, copiedPath) = (source + "/" + file, target + "/" + file)
+            if !file.contains(".") {
+                files += try copy(path, to: copiedPath)
+            } else if file.hasSuffix(".swift") {
+                var text = try read(path)
+                for (number, (mutant, _)) in all.enumerated() where mutant.changes(path) {
+                    // The switches are in the module Posix.
+                    text = "import Posix\n" + replace(mutant, number, in: text)
+                }
+                try write(text, to: copiedPath)
+                files.append(path)
+            } else {
+                try link(path, at: copiedPath)
             }
-            try write(text, to: target + "/" + file)
-            files.append(file)
         }
         return files
     }
@@ -78,9 +76,9 @@ enum WriteMutants {
 
     private static var switches: String {
         """
-        package nonisolated(unsafe) var activeMutant = -1
+        public nonisolated(unsafe) var activeMutant = -1
 
-        package func isMutant(_ number: Int) -> Bool { activeMutant == number }
+        public func isMutant(_ number: Int) -> Bool { activeMutant == number }
 
         """
     }
@@ -91,43 +89,18 @@ enum WriteMutants {
         return "let mutants: \(type) = [\n\(rows)]\n"
     }
 
-    private static var manifest: String {
+    private static var huntTarget: String {
         """
-        // swift-tools-version: 6.2
-        import PackageDescription
 
-        let settings: [SwiftSetting] = [
-            .swiftLanguageMode(.v6), .enableUpcomingFeature("ExistentialAny"),
-            .enableUpcomingFeature("MemberImportVisibility"),
-        ]
-
-        let package = Package(
-            name: "mutants",
-            targets: [
-                .target(name: "CLinux"),
-                .target(name: "Posix", dependencies: ["CLinux"], swiftSettings: settings),
-                .systemLibrary(name: "COpenSSL", pkgConfig: "openssl"),
-                .target(name: "TLS", dependencies: ["COpenSSL", "Posix"], swiftSettings: settings),
-                .target(name: "Raft", dependencies: ["TLS", "Posix", "CLinux"], swiftSettings: settings),
-                .target(
-                    name: "VirtualIPModel", dependencies: ["Raft"], path: "Sources/VirtualIP/Model",
-                    swiftSettings: settings),
-                .target(
-                    name: "VirtualIPConnections", dependencies: ["VirtualIPModel"],
-                    path: "Sources/VirtualIP/Connections", swiftSettings: settings),
-                .target(
-                    name: "VirtualIP", dependencies: ["VirtualIPConnections", "Raft"], exclude: ["Connections", "Model"],
-                    swiftSettings: settings),
-                .target(
-                    name: "Simulation", dependencies: ["Raft"], path: "Tests/Simulation/Raft", swiftSettings: settings),
-                .target(
-                    name: "FailoverSimulation", dependencies: ["Simulation", "VirtualIP"],
-                    path: "Tests/Simulation/Failover", swiftSettings: settings),
-                .executableTarget(name: "hunt", dependencies: ["FailoverSimulation"], path: "Sources/Hunt"),
-            ]
-        )
+        package.targets.append(
+            .executableTarget(name: "hunt", dependencies: simulations + ["Posix", "Raft"], path: "Sources/Hunt"))
 
         """
+    }
+
+    private static func link(_ path: String, at linkPath: String) throws {
+        unlink(linkPath)
+        guard symlink(path, linkPath) == 0 else { throw SystemError("symlink") }
     }
 
     private static func read(_ path: String) throws -> String {

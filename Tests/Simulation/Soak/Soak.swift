@@ -48,7 +48,7 @@ enum Soak {
 
     private struct Options {
         /// The scenario of the failover simulator, or nil for the simulator of Raft and its storage.
-        var scenario: ((UInt64) -> FailoverReport)?
+        var scenario: ((UInt64) -> ScenarioReport)?
         var first: UInt64 = 1
         var seeds = UInt64.max
         var seconds = Double.infinity

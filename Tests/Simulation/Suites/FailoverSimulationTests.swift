@@ -1,6 +1,7 @@
 import FailoverSimulation
 import Glibc
 import Posix
+import Simulation
 import Testing
 import VirtualIP
 
@@ -8,7 +9,7 @@ import VirtualIP
     /// Runs the number of seeds in `GWNODE_SEEDS`. The default is lower if unoptimised.
     ///
     /// - Returns: The counts of the seeds that both builds run, so that CI notices when those cover too little.
-    private func run(_ scenario: (UInt64) -> FailoverReport, seeds: (optimized: UInt64, unoptimized: UInt64))
+    private func run(_ scenario: (UInt64) -> ScenarioReport, seeds: (optimized: UInt64, unoptimized: UInt64))
         -> [String: Int]
     {
         let requested = getenv("GWNODE_SEEDS").flatMap { UInt64(String(cString: $0)) }
@@ -24,7 +25,7 @@ import VirtualIP
         return commonTotals
     }
 
-    private func check(_ report: FailoverReport, _ run: String) {
+    private func check(_ report: ScenarioReport, _ run: String) {
         guard let violation = report.violation else { return }
         Issue.record("\(run): \(violation)\n\(report.transcript.suffix(80).joined(separator: "\n"))")
     }

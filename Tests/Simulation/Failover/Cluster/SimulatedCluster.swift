@@ -67,7 +67,7 @@ final class SimulatedCluster {
     private(set) var now = Instant.zero
     private var random: RandomSource
     private var queue = EventQueue<() -> Void>()
-    private(set) var report = FailoverReport()
+    private(set) var report = ScenarioReport()
 
     init(_ options: Options, random: RandomSource) {
         self.options = options
@@ -125,7 +125,7 @@ final class SimulatedCluster {
     }
 
     /// Breaks the reference cycles through closures, and returns the result.
-    func finish() -> FailoverReport {
+    func finish() -> ScenarioReport {
         for machine in machines { machine.stopThreads() }
         (queue, observers) = (EventQueue(), Observers())
         return report
@@ -190,17 +190,6 @@ final class SimulatedCluster {
             fail("nodes \(machine.id) and \(other.id) both serve client \(client.number)")
         }
     }
-}
-
-package struct FailoverReport: Equatable {
-    package var violation: String?
-    /// How often each kind of event occurred.
-    package var counts: [String: Int] = [:]
-    package var transcript: [String] = []
-}
-
-extension RandomSource {
-    mutating func choose<Element>(_ elements: [Element]) -> Element { elements[Int(below(UInt32(elements.count)))] }
 }
 
 func microseconds(_ range: ClosedRange<UInt64>) -> ClosedRange<Nanoseconds> {

@@ -1,11 +1,12 @@
 import Posix
 import Raft
+import Simulation
 
 /// A borrower with the slowest clock allowed is cut off from a leader with the fastest. Its address must not be held
 /// elsewhere until its grant has ended on its own clock. Random faults rarely show this, because the drift during a
 /// short lease is less than the time that a takeover needs.
 package enum ClockDriftScenario {
-    package static func run(seed: UInt64) -> FailoverReport {
+    package static func run(seed: UInt64) -> ScenarioReport {
         var options = SimulatedCluster.Options(addresses: 3, isSpread: true, timing: .wan)
         // The fixed margin would hide a missing allowance for the drift.
         options.timing.leaseMargin = .milliseconds(1)

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import Simulation
 import VirtualIP
 
 /// Random events, one after another, while clients with quick and slow requests stay connected.
@@ -23,12 +24,12 @@ package final class ForwardingScenario {
     private let cluster: SimulatedCluster
     private var batchFaultDuration: Nanoseconds?
 
-    package static func run(seed: UInt64) -> FailoverReport {
+    package static func run(seed: UInt64) -> ScenarioReport {
         let scenario = ForwardingScenario(seed: seed)
         return scenario.run(scenario.causeRandomEvents)
     }
 
-    package static func runWithSilentOwners(seed: UInt64) -> FailoverReport {
+    package static func runWithSilentOwners(seed: UInt64) -> ScenarioReport {
         let scenario = ForwardingScenario(seed: seed, severity: .faults)
         return scenario.run { scenario.transferPastSilentOwner(for: .seconds(1)) }
     }
@@ -43,7 +44,7 @@ package final class ForwardingScenario {
         cluster.network.retransmitsAfterCuts = severity != .faults || cluster.chance(500)
     }
 
-    private func run(_ causeEvents: () -> Void) -> FailoverReport {
+    private func run(_ causeEvents: () -> Void) -> ScenarioReport {
         cluster.trace("\(layout), \(severity)")
         cluster.observers.didOfferBatch = didOfferBatch
         for machine in cluster.machines { machine.start() }

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import Simulation
 import VirtualIP
 
 /// Random faults against the rules for holding an address without a quorum, with separate networks for Raft and ARP.
@@ -26,12 +27,12 @@ package final class LoneScenario {
     private var address: IPAddress { cluster.addresses[0] }
     private var network: SimulatedNetwork { cluster.network }
 
-    package static func run(seed: UInt64) -> FailoverReport {
+    package static func run(seed: UInt64) -> ScenarioReport {
         let scenario = LoneScenario(seed: seed)
         return scenario.run(scenario.causeRandomFaults)
     }
 
-    package static func runWithUnpluggedStandby(seed: UInt64) -> FailoverReport {
+    package static func runWithUnpluggedStandby(seed: UInt64) -> ScenarioReport {
         let scenario = LoneScenario(seed: seed)
         return scenario.run(scenario.unplugStandby)
     }
@@ -45,7 +46,7 @@ package final class LoneScenario {
         answersSince = Array(repeating: nil, count: options.voters)
     }
 
-    private func run(_ causeFaults: () -> Void) -> FailoverReport {
+    private func run(_ causeFaults: () -> Void) -> ScenarioReport {
         cluster.observers.didHandleEvent = checkInvariants
         cluster.observers.didClaim = checkClaim
         cluster.observers.willSend = checkMessage

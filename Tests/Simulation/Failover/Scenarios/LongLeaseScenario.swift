@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import Simulation
 
 /// Written faults for a long lease that rests on the promise of one follower, the supporter. The third voter, the
 /// absentee, is cut off and has promised nothing. Random faults rarely combine like this.
@@ -19,11 +20,11 @@ package struct LongLeaseScenario {
     private var network: SimulatedNetwork { cluster.network }
     private var address: IPAddress { cluster.addresses[0] }
 
-    package static func run(seed: UInt64) -> FailoverReport {
+    package static func run(seed: UInt64) -> ScenarioReport {
         run(Script.allCases[Int(seed) % Script.allCases.count], seed: seed)
     }
 
-    package static func run(_ script: Script, seed: UInt64) -> FailoverReport {
+    package static func run(_ script: Script, seed: UInt64) -> ScenarioReport {
         let options = SimulatedCluster.Options(spares: 1, holdsWithoutQuorum: script == .supporterHoldsAlone)
         let cluster = SimulatedCluster(options, random: RandomSource(seed: seed))
         cluster.trace("\(script)")

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import Simulation
 import VirtualIP
 
 /// One planned move under load, with one fault in a chosen phase. Afterwards the holder's machine dies, which shows
@@ -21,14 +22,14 @@ package final class MoveScenario {
     private var mayEndIdleClients: Bool
 
     /// Runs a random plan without a fault, and then again with a fault in one of the phases that it went through.
-    package static func run(seed: UInt64) -> FailoverReport { run(seed: seed, among: MovePlan.all) }
+    package static func run(seed: UInt64) -> ScenarioReport { run(seed: seed, among: MovePlan.all) }
 
-    package static func runWithForwarding(seed: UInt64) -> FailoverReport {
+    package static func runWithForwarding(seed: UInt64) -> ScenarioReport {
         run(seed: seed, among: MovePlan.forwarding)
     }
 
     /// Stalls or isolates a node in the brief phases in which all packets are blocked.
-    package static func runWithInterruptedExport(seed: UInt64) -> FailoverReport {
+    package static func runWithInterruptedExport(seed: UInt64) -> ScenarioReport {
         var random = RandomSource(seed: seed)
         let plan = random.choose(MovePlan.all.filter { $0.obstacle == .none && $0.layout != .anycast })
         let (report, phases) = run(plan, seed: seed)
@@ -38,14 +39,14 @@ package final class MoveScenario {
     }
 
     /// Cuts all links during an export, until the nodes' records of the connections have expired.
-    package static func runWithLongOutage(seed: UInt64) -> FailoverReport {
+    package static func runWithLongOutage(seed: UInt64) -> ScenarioReport {
         let plan = MovePlan(layout: .oneHolder, trigger: .transfer, obstacle: .none)
         let scenario = MoveScenario(plan, (.lostLease, .exporting), seed: seed)
         scenario.outage = ConnectionRebuildRecordTable.lifetime + .seconds(1)
         return scenario.run()
     }
 
-    private static func run(seed: UInt64, among plans: [MovePlan]) -> FailoverReport {
+    private static func run(seed: UInt64, among plans: [MovePlan]) -> ScenarioReport {
         var random = RandomSource(seed: seed)
         let plan = random.choose(plans)
         let (report, phases) = run(plan, seed: seed)
@@ -54,13 +55,13 @@ package final class MoveScenario {
     }
 
     /// Also returns the phases that the move went through.
-    package static func run(_ plan: MovePlan, seed: UInt64) -> (FailoverReport, [PlannedMove.Phase]) {
+    package static func run(_ plan: MovePlan, seed: UInt64) -> (ScenarioReport, [PlannedMove.Phase]) {
         let scenario = MoveScenario(plan, nil, seed: seed)
         return (scenario.run(), scenario.phases)
     }
 
     package static func run(_ plan: MovePlan, _ fault: MovePlan.Fault, in phase: PlannedMove.Phase, seed: UInt64)
-        -> FailoverReport
+        -> ScenarioReport
     {
         MoveScenario(plan, (fault, phase), seed: seed).run()
     }
@@ -74,7 +75,7 @@ package final class MoveScenario {
         mayEndIdleClients = !plan.keepsIdleConnections
     }
 
-    private func run() -> FailoverReport {
+    private func run() -> ScenarioReport {
         cluster.trace("\(plan), \(fault.map { "\($0.kind) in \($0.phase)" } ?? "no fault")")
         prepare()
         cluster.observers.didEnterPhase = didEnter

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import Simulation
 
 /// A cluster with the default timing becomes slow, and its holder may die meanwhile. This checks availability: the
 /// addresses stay held and in place, and failovers are quick again afterwards.
@@ -21,7 +22,7 @@ package final class SlowdownScenario {
     private var lastHolders: [IPAddress: NodeID] = [:]
     private var moves: [IPAddress: Int] = [:]
 
-    package static func run(seed: UInt64) -> FailoverReport { SlowdownScenario(seed: seed).run() }
+    package static func run(seed: UInt64) -> ScenarioReport { SlowdownScenario(seed: seed).run() }
 
     private init(seed: UInt64) {
         var random = RandomSource(seed: seed)
@@ -34,7 +35,7 @@ package final class SlowdownScenario {
 
     private var roundTrip: Nanoseconds { if case .delay(let roundTrip) = trouble { roundTrip } else { .zero } }
 
-    private func run() -> FailoverReport {
+    private func run() -> ScenarioReport {
         cluster.observers.didClaim = countMoves
         for machine in cluster.machines { machine.start() }
         cluster.run(for: .seconds(1))

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import Simulation
 import VirtualIP
 
 /// Random faults in a cluster that spreads its addresses. Nodes crash, stall, are partitioned, upgraded, added and
@@ -19,14 +20,14 @@ package final class SpreadScenario {
     /// The true state of the addresses' needs. Nil if no address has any.
     private var placements: [IPAddress: AddressPlacement]?
 
-    package static func runWithNeeds(seed: UInt64) -> FailoverReport {
+    package static func runWithNeeds(seed: UInt64) -> ScenarioReport {
         let scenario = SpreadScenario(seed: seed, isSpread: seed.isMultiple(of: 3))
         scenario.addNeeds()
         return scenario.run(recovers: true)
     }
 
     /// If `recovers` is false, the run checks only safety, in a quarter of the time.
-    package static func run(seed: UInt64, recovers: Bool = true) -> FailoverReport {
+    package static func run(seed: UInt64, recovers: Bool = true) -> ScenarioReport {
         SpreadScenario(seed: seed).run(recovers: recovers)
     }
 
@@ -45,7 +46,7 @@ package final class SpreadScenario {
         faultInterval = milliseconds(1...cluster.choose([40, 150, 400]))
     }
 
-    private func run(recovers: Bool) -> FailoverReport {
+    private func run(recovers: Bool) -> ScenarioReport {
         cluster.observers.didReceive = recordInability
         cluster.observers.willPropose = checkAbility
         for machine in cluster.machines { machine.start() }

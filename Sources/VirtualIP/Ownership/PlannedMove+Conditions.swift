@@ -18,7 +18,7 @@ extension PlannedMove {
         /// The time that requests in flight get to finish.
         let moveTimeout: Nanoseconds
         /// Replaces `moveTimeout` for maintenance, which can wait longer than a move that relieves a node with a problem.
-        let drainTimeout: Nanoseconds
+        package let drainTimeout: Nanoseconds
         /// The longest wait for a moment without connections, if new ones cannot be blocked.
         let maxUnblockedWait: Nanoseconds
         /// The time that routers need to follow a withdrawal. Nil unless the provider is `routed`.

@@ -63,6 +63,7 @@ enum Soak {
                 case ("--scenario", _) where text == "moves": scenario = MoveScenario.run
                 case ("--scenario", _) where text == "forwarded-moves": scenario = MoveScenario.runWithForwarding
                 case ("--scenario", _) where text == "forwarding": scenario = ForwardingScenario.run
+                case ("--scenario", _) where text == "stops": scenario = StopScenario.run(seed:)
                 case ("--scenario", _) where text == "needs": scenario = SpreadScenario.runWithNeeds
                 case ("--scenario", _) where text == "spread": scenario = { SpreadScenario.run(seed: $0) }
                 case ("--scenario", _) where text == "lone": scenario = LoneScenario.run

@@ -53,6 +53,8 @@ final class SimulatedCluster {
         var didClaim: ((SimulatedMachine) -> Void)?
         var didOfferBatch: ((_ owner: SimulatedMachine, _ holder: SimulatedMachine) -> Void)?
         var didEnterPhase: ((PlannedMove, _ on: SimulatedGateway) -> Void)?
+        var willPerform: ((PlannedMove.Action, _ on: SimulatedGateway) -> Void)?
+        var willExit: ((SimulatedGateway) -> Void)?
     }
 
     let options: Options

@@ -119,6 +119,7 @@ final class SimulatedGateway {
             return consensus.run(after: .milliseconds(1), exitWhenReady)
         }
         perform { [self] _ in
+            cluster.observers.willExit?(self)
             ownership.shutDown(addressGuard, at: machine.now)
             core.stepDown(at: machine.now)
             exitAsFollower()

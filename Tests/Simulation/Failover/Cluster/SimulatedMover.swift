@@ -116,6 +116,7 @@ final class SimulatedMover {
 
     private func perform(_ action: PlannedMove.Action) {
         guard let move, let workers = gateway.workers else { return }
+        cluster.observers.willPerform?(action, gateway)
         switch action {
         case .announce(let recipient):
             replaceDeparture(with: SimulatedWorkers.Departure(move.addresses, migrates: recipient != nil))

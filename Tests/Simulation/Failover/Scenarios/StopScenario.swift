@@ -1,0 +1,147 @@
+import Posix
+import Raft
+import Simulation
+import VirtualIP
+
+/// Nodes stop under load: alone, during a lapse or an election, together, or one after another.
+package final class StopScenario {
+    package enum Script: CaseIterable, Sendable {
+        case alone
+        /// The leader stops while all links fail for a little longer than its lease.
+        case lapse
+        /// The leader and another of five voters stop at almost the same time.
+        case together
+        /// The leader of five voters changes while it or another node stops.
+        case transfer
+        /// The first offer of connections is lost, and a request outlasts the wait.
+        case lostOffer
+    }
+
+    /// Requests of this length finish within every wait of a stop.
+    private static let requestTimes = milliseconds(1...300)
+
+    private let script: Script
+    private let cluster: SimulatedCluster
+    private var firstWaits: [NodeID: Instant] = [:]
+
+    package static func run(seed: UInt64) -> ScenarioReport {
+        run(Script.allCases[Int(seed % UInt64(Script.allCases.count))], seed: seed)
+    }
+
+    package static func run(_ script: Script, seed: UInt64) -> ScenarioReport { StopScenario(script, seed: seed).run() }
+
+    private init(_ script: Script, seed: UInt64) {
+        var random = RandomSource(seed: mix(seed))
+        let isSpread = script != .lostOffer && script != .lapse && random.choose([false, true])
+        let voters = script == .together || script == .transfer ? 5 : 3
+        self.script = script
+        cluster = SimulatedCluster(
+            SimulatedCluster.Options(
+                voters: voters, addresses: isSpread ? voters : 1, isSpread: isSpread,
+                forwardsConnections: script != .lostOffer && random.choose([true, true, false])), random: random)
+        cluster.network.retransmitsAfterCuts = true
+    }
+
+    private func run() -> ScenarioReport {
+        cluster.trace("\(script), \(cluster.options)")
+        cluster.count("\(script)")
+        for machine in cluster.machines { machine.start() }
+        cluster.expect("the start") { cluster.leader != nil && cluster.areAllAddressesHeld }
+        cluster.run(for: .milliseconds(cluster.options.isSpread ? 900 : 200))
+        addClients()
+        cluster.run(for: cluster.draw(milliseconds(250...350)))
+        (cluster.observers.willPerform, cluster.observers.willExit) = (willPerform, willExit)
+        if let leader = cluster.leader { causeStops(leader) } else { cluster.fail("nobody leads after the start") }
+        cluster.expect("the end of all stops", within: .seconds(12)) { !cluster.gateways.contains(where: \.isStopping) }
+        cluster.expect("a holder for every address", within: .seconds(1)) { cluster.areAllAddressesHeld }
+        checkClients()
+        return cluster.finish()
+    }
+
+    private func addClients() {
+        for address in cluster.addresses {
+            SimulatedClient(.tls, to: address, in: cluster, thinkTime: nil)
+            for kind in SimulatedClient.Kind.allCases where cluster.chance(800) {
+                SimulatedClient(kind, to: address, in: cluster, thinkTime: milliseconds(1...100)).serviceTime =
+                    Self.requestTimes
+            }
+        }
+    }
+
+    // MARK: Scripts
+
+    private func causeStops(_ leader: SimulatedGateway) {
+        let followers = cluster.gateways.filter { $0 !== leader }
+        let follower = cluster.choose(followers)
+        switch script {
+        case .alone: cluster.choose([leader, follower]).stopGracefully()
+        case .lapse:
+            cluster.network.cuts = Set(cluster.machines.flatMap { cluster.network.links(of: $0).outgoing })
+            cluster.schedule(in: milliseconds(45...70)) { [cluster] in cluster.network.cuts = [] }
+            cluster.run(for: cluster.draw(milliseconds(0...25)))
+            leader.stopGracefully()
+        case .together:
+            let isLeaderFirst = cluster.chance(500)
+            (isLeaderFirst ? leader : follower).stopGracefully()
+            waitBriefly()
+            (isLeaderFirst ? follower : leader).stopGracefully()
+        case .transfer:
+            leader.propose(.transferLeadership(to: follower.machine.id))
+            waitBriefly()
+            cluster.choose([leader, follower, cluster.choose(followers)]).stopGracefully()
+        case .lostOffer:
+            let client = SimulatedClient(.tls, to: cluster.addresses[0], in: cluster, thinkTime: microseconds(1...10))
+            client.serviceTime = milliseconds(5000...5000)
+            cluster.run(for: .milliseconds(1))
+            cluster.network.moveCuts = Set(cluster.network.links(of: leader.machine).outgoing)
+            leader.stopGracefully()
+        }
+    }
+
+    private func waitBriefly() {
+        cluster.run(for: cluster.draw(microseconds(0...cluster.choose([3000, 20_000, 300_000]))))
+    }
+
+    // MARK: Invariants
+
+    private func willPerform(_ action: PlannedMove.Action, on gateway: SimulatedGateway) {
+        let node = gateway.machine.id
+        switch action {
+        case .announce:
+            firstWaits[node] = firstWaits[node] ?? cluster.now
+            if cluster.options.forwardsConnections, script == .alone || script == .lapse {
+                cluster.fail("node \(node) falls back although its connections could stay")
+            }
+        case .releaseConnections:
+            // The offer and its withdrawal take half a second.
+            let limit = gateway.mover.settings.drainTimeout + .milliseconds(600)
+            if script == .lostOffer, let start = firstWaits[node], cluster.now - start > limit {
+                cluster.fail("node \(node) waits for requests a second time")
+            }
+        case .exported(.withdrawOffer): cluster.network.moveCuts = []
+        default: break
+        }
+    }
+
+    private func willExit(_ gateway: SimulatedGateway) {
+        cluster.count("stops")
+        if !gateway.held.isEmpty { cluster.fail("node \(gateway.machine.id) exits while it holds an address") }
+    }
+
+    /// No client loses a connection that can migrate, unless its request outlasts the wait.
+    private func checkClients() {
+        let mustSurvive = cluster.clients.filter { client in
+            client.serviceTime.upperBound <= Self.requestTimes.upperBound
+                && (client.kind == .tls || client.kind == .plain && script != .lapse)
+        }
+        for client in cluster.clients {
+            client.thinkTime = nil
+            client.sendRequest()
+        }
+        cluster.run(for: .seconds(6)) { !cluster.hasPendingClients }
+        cluster.checkNoClientHangs()
+        if let client = mustSurvive.first(where: { !$0.isOpen }) {
+            cluster.fail("client \(client.number) (\(client.kind)) was \(client.state)")
+        }
+    }
+}

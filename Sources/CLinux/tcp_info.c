@@ -71,18 +71,8 @@ bool clinux_tcp_is_idle(int socket, struct clinux_tcp_idle_info *idle_info) {
     return true;
 }
 
-struct clinux_tcp_receive_info {
-    uint64_t transferred;
-    uint32_t data_segments, out_of_order, ack_age;
-};
-
-struct clinux_tcp_receive_info clinux_parse_tcp_info(const void *bytes, size_t count) {
+uint32_t clinux_ack_age(const void *bytes, size_t count) {
     struct tcp_info info = {0};
     memcpy(&info, bytes, count < sizeof info ? count : sizeof info);
-    return (struct clinux_tcp_receive_info){
-        .transferred = info.tcpi_bytes_received + info.tcpi_bytes_acked,
-        .data_segments = info.tcpi_data_segs_in,
-        .out_of_order = info.tcpi_rcv_ooopack,
-        .ack_age = info.tcpi_last_ack_recv,
-    };
+    return info.tcpi_last_ack_recv;
 }

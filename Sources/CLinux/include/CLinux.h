@@ -111,13 +111,8 @@ struct clinux_tcp_idle_info {
 bool clinux_tcp_is_idle(int socket, struct clinux_tcp_idle_info *idle_info);
 /// Like `clinux_tcp_is_idle`, for a connection that may have data in its queues.
 bool clinux_tcp_is_established(int socket, struct clinux_tcp_idle_info *summary);
-/// The fields of `TCPReceiveCounters`. `ack_age` is in milliseconds.
-struct clinux_tcp_receive_info {
-    uint64_t transferred;
-    uint32_t data_segments, out_of_order, ack_age;
-};
-/// Reads a tcp_info of `count` bytes. The fields that an older kernel lacks are 0.
-struct clinux_tcp_receive_info clinux_parse_tcp_info(const void *bytes, size_t count);
+/// Returns the milliseconds since the last accepted ACK, from a tcp_info of `count` bytes.
+uint32_t clinux_ack_age(const void *bytes, size_t count);
 /// Resizes a pipe with F_SETPIPE_SZ. Returns the new capacity, or -1 and sets errno.
 int clinux_set_pipe_capacity(int pipe, int bytes);
 /// Sets M_MMAP_THRESHOLD with mallopt(3), so that allocations of at least `bytes` are returned to the kernel when they

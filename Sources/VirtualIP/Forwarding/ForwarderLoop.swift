@@ -168,8 +168,7 @@ final class ForwarderLoop {
             now: .now(), cluster: cluster, policy: policy, links: kernel.workingLinks,
             isFromThisMachine: kernel.isOffLink, listConnections: list,
             listNewConnections: { [self] address in newFlows?.filter { $0.local.ip == address } ?? list(address) },
-            isHalfOpen: { [self] in listing.halfOpen.contains($0) },
-            receiveCounters: { flows in (try? SocketDiagnostics().counters(of: flows)) ?? [:] })
+            isHalfOpen: { [self] in listing.halfOpen.contains($0) })
         let actions = forwarder.snapshot.withLock { snapshot in
             // While the snapshot refers to the sets of connections, each change would copy them.
             snapshot.plans = [:]
@@ -276,10 +275,7 @@ final class ForwarderLoop {
         try? destroySockets(of: selection)
         refreshListing()
         let remaining = Set(selection.addresses.flatMap(list))
-        var dropped = before.filter { selection.includes($0, isRebuildable: !remaining.contains($0)) }
-        if case .stale(_, _, let unproven) = selection {
-            dropped += before.filter { unproven.contains($0) && !remaining.contains($0) }
-        }
+        let dropped = before.filter { selection.includes($0, isRebuildable: !remaining.contains($0)) }
         if dropped.isEmpty { return }
         UnresolvedNeighbour.discardQueuedPackets()
         Log.info("vip: dropped \(dropped.count) connections that another node has rebuilt, or that it does not forward")
@@ -292,7 +288,7 @@ final class ForwarderLoop {
         switch selection {
         case .all(let addresses):
             stats.addLost(try SocketDiagnostics(ofGatewayWith: ports).destroyConnections(to: addresses))
-        case .flows(let address, let flows), .stale(let address, let flows, _):
+        case .flows(let address, let flows):
             _ = try SocketDiagnostics().destroyConnections(to: [address], where: flows.contains)
         case .rebuildable(let address, _):
             try SocketDiagnostics(ofGatewayWith: host.plainHTTPPorts).destroyOrphans(of: [address])

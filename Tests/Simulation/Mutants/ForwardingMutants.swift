@@ -14,8 +14,8 @@ let forwardingMutants = [
         mutated: "let end = reply.sentAt + grantDuration.current(conditions) * (MUTANT ? 20 : 1)", firstSeed: 46),
     Mutant(
         name: "a suspended node serves before the holder has checked its list", source: "a rebuild is final",
-        file: "OwnedConnections.swift", original: "if state == .suspended { nextListing = .zero }",
-        mutated: "if state == .suspended { nextListing = .zero }; "
+        file: "OwnedConnections.swift", original: "refused.subtract(unforwardable)",
+        mutated: "refused.subtract(unforwardable); "
             + "if MUTANT { extendGrant(to: conditions.now + grantDuration.short, &actions) }"),
     Mutant(
         name: "a holder rebuilds the connections of an owner that it has not heard", source: "one node per connection",
@@ -23,7 +23,7 @@ let forwardingMutants = [
         mutated: "!MUTANT && $0.node != node && receivedAt", scenario: "silentOwner"),
     Mutant(
         name: "an owner that was given up continues under the next holder", source: "a rebuild is final",
-        file: "OwnedConnections.swift", original: ">= maxSilence - maxSilence / 16",
+        file: "SuccessorEvidence.swift", original: ">= maxSilence - maxSilence / 16",
         mutated: ">= (MUTANT ? maxSilence * 2 : maxSilence - maxSilence / 16)", firstSeed: 52),
     Mutant(
         name: "an owner resumes a batch that it has committed", source: "at most one copy of a session",
@@ -43,8 +43,8 @@ let forwardingMutants = [
         mutated: "replaysPackets: !MUTANT && mayReceive(", firstSeed: 49),
     Mutant(
         name: "a batch that arrives during a move is listed late", source: "no request waits for a retransmission",
-        file: "ConnectionForwarding.swift", original: "owned[index].didImport(commit.flows, conditions)",
-        mutated: "if !MUTANT { owned[index].didImport(commit.flows, conditions) }", firstSeed: 170),
+        file: "ConnectionForwarding.swift", original: "owned[index].add(commit.flows)",
+        mutated: "if !MUTANT { owned[index].add(commit.flows) }", firstSeed: 170),
     Mutant(
         name: "a pause discards the batch that awaits its commit", source: "pauseTolerance",
         file: "ConnectionForwarding.swift", original: "owned.filter { $0.state != .none }",

@@ -28,7 +28,7 @@ extension SocketDiagnostics {
         /// Nil if the kernel reports none, as in TIME-WAIT.
         var typeOfService: UInt8?
         /// Nil if the kernel reports no `tcp_info`, as in TIME-WAIT.
-        var counters: TCPReceiveCounters?
+        var sinceLastAck: Nanoseconds?
     }
 
     /// Destroys the socket for `flow` with SOCK_DESTROY, unless it is open or is still closing with a responsive
@@ -38,19 +38,6 @@ extension SocketDiagnostics {
     {
         guard let info = try info(of: flow), Self.isStale(info, fate) else { return }
         try destroy(info.message)
-    }
-
-    /// Returns the counters of those connections that a process still has.
-    package borrowing func counters(of flows: Set<TCPFlow>) throws(SystemError) -> [TCPFlow: TCPReceiveCounters] {
-        var counters: [TCPFlow: TCPReceiveCounters] = [:]
-        for flow in flows {
-            // For a connection that has ended, the kernel returns its listener.
-            guard let info = try info(of: flow), info.message.idiag_inode != 0, TCPFlow(info.message) == flow else {
-                continue
-            }
-            counters[flow] = info.counters
-        }
-        return counters
     }
 
     borrowing func info(of flow: TCPFlow) throws(SystemError) -> SocketInfo? {
@@ -91,7 +78,7 @@ extension SocketDiagnostics {
         return switch fate {
         case .resuming: true
         case .hasEnded:
-            isUnresponsive(info.message) || info.counters.map { $0.sinceLastAcceptedAck > ackTimeout } == true
+            isUnresponsive(info.message) || info.sinceLastAck.map { $0 > ackTimeout } == true
         }
     }
 
@@ -123,18 +110,10 @@ extension SocketDiagnostics.SocketInfo {
         message = bytes.loadUnaligned(as: inet_diag_msg.self)
         let attributes = bytes.dropFirst(netlinkAligned(MemoryLayout<inet_diag_msg>.size))
         typeOfService = attributes.attribute(UInt32(INET_DIAG_TOS))?.first
-        counters = attributes.attribute(UInt32(INET_DIAG_INFO))
-            .map { TCPReceiveCounters(tcpInfo: UnsafeRawBufferPointer(rebasing: $0)) }
-        counters?.hasUnreadBytes = message.idiag_rqueue > 0
-    }
-}
-
-extension TCPReceiveCounters {
-    fileprivate init(tcpInfo bytes: UnsafeRawBufferPointer) {
-        let info: clinux_tcp_receive_info = clinux_parse_tcp_info(bytes.baseAddress, bytes.count)
-        self.init()
-        (transferredBytes, dataSegments, outOfOrderSegments) = (info.transferred, info.data_segments, info.out_of_order)
-        sinceLastAcceptedAck = .milliseconds(UInt64(info.ack_age))
+        sinceLastAck = attributes.attribute(UInt32(INET_DIAG_INFO)).map { slice in
+            let info: UnsafeRawBufferPointer = UnsafeRawBufferPointer(rebasing: slice)
+            return .milliseconds(UInt64(clinux_ack_age(info.baseAddress, info.count)))
+        }
     }
 }
 
@@ -148,17 +127,4 @@ extension inet_diag_sockid {
         // This value is INET_DIAG_NOCOOKIE, which matches any socket.
         idiag_cookie = (.max, .max)
     }
-}
-
-/// The receive counters of a TCP socket, from sock_diag and its `tcp_info`.
-package struct TCPReceiveCounters: Equatable, Sendable {
-    /// The bytes that were received in order, plus those that the peer has acknowledged.
-    package var transferredBytes: UInt64 = 0
-    /// This includes the segments that the socket has discarded.
-    package var dataSegments: UInt32 = 0
-    package var outOfOrderSegments: UInt32 = 0
-    package var sinceLastAcceptedAck: Nanoseconds = .zero
-    package var hasUnreadBytes: Bool = false
-
-    package init() {}
 }

@@ -42,8 +42,6 @@ extension ConnectionForwarding {
         let listNewConnections: (IPAddress) -> Set<TCPFlow>
         /// Whether a connection of the last listing is still in its handshake.
         let isHalfOpen: (TCPFlow) -> Bool
-        /// Leaves out the connections that have ended.
-        let receiveCounters: (Set<TCPFlow>) -> [TCPFlow: TCPReceiveCounters]
         /// No peer counts as silent before this time.
         var graceEnd = Instant.zero
         var isStopping = false
@@ -51,8 +49,7 @@ extension ConnectionForwarding {
         package init(
             now: Instant, cluster: AddressView, policy: Policy, links: [IPAddress: EthernetAddress],
             isFromThisMachine: @escaping (TCPFlow) -> Bool, listConnections: @escaping (IPAddress) -> Set<TCPFlow>,
-            listNewConnections: @escaping (IPAddress) -> Set<TCPFlow>, isHalfOpen: @escaping (TCPFlow) -> Bool,
-            receiveCounters: @escaping (Set<TCPFlow>) -> [TCPFlow: TCPReceiveCounters]
+            listNewConnections: @escaping (IPAddress) -> Set<TCPFlow>, isHalfOpen: @escaping (TCPFlow) -> Bool
         ) {
             self.now = now
             self.cluster = cluster
@@ -62,8 +59,9 @@ extension ConnectionForwarding {
             self.listConnections = listConnections
             self.listNewConnections = listNewConnections
             self.isHalfOpen = isHalfOpen
-            self.receiveCounters = receiveCounters
         }
+
+        var allowsLoneHolders: Bool { policy.holdsWithoutQuorum || cluster.raft.holdsAlone }
     }
 
     package enum Event: Sendable {

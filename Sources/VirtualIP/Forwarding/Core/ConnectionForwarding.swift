@@ -219,7 +219,7 @@ package struct ConnectionForwarding {
         case .released(let address):
             guard drain.addresses.contains(address), let holder = index(of: address).flatMap({ owned[$0].holder })
             else { return }
-            batches.export(address, to: holder.node, &actions)
+            batches.export(address, to: holder, &actions)
         }
     }
 
@@ -284,12 +284,15 @@ package struct ConnectionForwarding {
         case .probeSent(let nonce): paths.handleSent(nonce, by: node, at: now)
         case .upgrading:
             for index in forwarded.indices { forwarded[index].expectSilence(of: node, until: now + upgradePause) }
-            if owned.contains(where: { $0.holder?.node == node }) { batches.postpone(until: now + upgradePause) }
+            if owned.contains(where: { $0.holder == node }) { batches.postpone(until: now + upgradePause) }
         case .report(let report):
             guard let index = index(of: report.address) else { return }
             macs[report.address, default: [:]][node] = report.mac
-            if report.role == .holder { owned[index].didSeeHolder(node, at: now, &actions) }
-            if forwarded[index].revealsMissedTenure(report, of: node) {
+            // A peer that has restarted may have held the address alone, and no longer knows it.
+            let mayHaveHeld: Bool =
+                conditions.allowsLoneHolders && report.role == .none && forwarded[index].startsTenure(report, of: node)
+            if report.role == .holder || mayHaveHeld { owned[index].didSeeHolder(node, at: now, &actions) }
+            if mayHaveHeld || forwarded[index].revealsMissedTenure(report, of: node) {
                 owned[index].didMissSuccessor(at: now, &actions)
             }
             forwarded[index].handle(report, from: node, conditions, &actions)
@@ -297,9 +300,9 @@ package struct ConnectionForwarding {
             guard let index = index(of: reply.address) else { return }
             macs[reply.address, default: [:]][node] = reply.mac
             if case .granted = reply.verdict { forwarded[index].handleGrant(reply, from: node, at: now) }
-            let previous = owned[index].holder?.node
+            let previous = owned[index].holder
             owned[index].handle(reply, from: node, conditions, &actions)
-            if owned[index].holder?.node != previous { batches.resetFailures() }
+            if owned[index].holder != previous { batches.resetFailures() }
         case .batchReply(let id, let isAccepted):
             batches.handleReply(id, isAccepted: isAccepted, from: node, at: now, &actions)
         case .batchAborted(let id): batches.discard(where: { $0.id == id && $0.peer == node }, &actions)
@@ -310,7 +313,7 @@ package struct ConnectionForwarding {
             else { return }
             actions += [.adopt(commit.batch, onlyTLS: commit.wasAddressLost), .send(.batchAdopted(id), to: node)]
             forwarded[index].didImport(commit.flows, from: node, &actions)
-            owned[index].didImport(commit.flows, conditions)
+            owned[index].add(commit.flows)
         case .batchAdopted(let id):
             guard let batch = batches.handleAdopted(id, by: node) else { return }
             actions.append(.finishExport(batch, relayingTo: macs[batch.address]?[node]))
@@ -388,7 +391,7 @@ package struct ConnectionForwarding {
         let served = owned.filter { $0.state != .none }.map(\.address)
         batches.discard(where: { !served.contains($0.address) }, &actions)
         let isDropping = actions.contains { if case .drop = $0 { true } else { false } }
-        let holders = Dictionary(owned.map { ($0.address, $0.holder?.node) }) { first, _ in first }
+        let holders = Dictionary(owned.map { ($0.address, $0.holder) }) { first, _ in first }
         let receiving = owned.filter { !isDropping && ($0.state == .holding || $0.isGranted(at: now)) }.map(\.address)
         batches.turn(
             at: now, isWanted: { !isDropping && holders[$0.address] == $0.peer }, mayReceive: receiving.contains,
@@ -417,7 +420,7 @@ package struct ConnectionForwarding {
         var current = Drain()
         if !draining.isEmpty {
             current.addresses = Set(draining.map(\.address))
-            current.holders = Set(draining.compactMap(\.holder?.node))
+            current.holders = Set(draining.compactMap(\.holder))
             current.migrates = batches.migrates && draining.allSatisfy { $0.isGranted(at: now) }
             current.isFinal = !ending.isEmpty
         }

@@ -202,6 +202,10 @@ struct ForwardedConnections {
         isHeld && report.role == .suspended && holderTenuresAtGain[node] != report.tenure
     }
 
+    func startsTenure(_ report: ConnectionReport, of node: NodeID) -> Bool {
+        peers[node].map { peer in peer.tenure != report.tenure } == true
+    }
+
     /// A node that returns from a pause grants old reports before it notices that it has lost the address.
     mutating func handleGrant(_ reply: ConnectionReportReply, from node: NodeID, at now: Instant) {
         let isReplaced: Bool = holderTenures[node] != nil && lastHolder?.node != node

@@ -59,7 +59,6 @@ struct OwnedConnections {
     private var flowsAtGain: Set<TCPFlow> = []
     /// The suspended connections that this holder has continued because it had heard of no successor.
     private var resumedFlows: Set<TCPFlow> = []
-    private var staleCopies: StaleCopyDetector
     private var streams: [NodeID: Stream] = [:]
     private var nextListing = Instant.zero
     /// Whether peers are told to wait for this node if it falls silent.
@@ -67,16 +66,11 @@ struct OwnedConnections {
     /// Until then, a peer without an open path may merely not have been probed by this process yet.
     private var pathsKnownAt = Instant.zero
 
-    /// The term of a leader that takes the address directly from this node.
-    private var successorTerm: Term?
-    private var successorSeenAt: Instant?
+    private var evidence: SuccessorEvidence = SuccessorEvidence()
     /// The last time at which no node held the address, and none can have given up these connections before.
     private var vacantAt: Instant = .zero
     /// Whether the connections that can be rebuilt are certain to exist nowhere else.
     private var hasDroppedRebuildable = false
-    private(set) var holder: (node: NodeID, leaderTerm: Term)?
-    /// The send time of the last report that a holder has granted.
-    private var confirmedAt = Instant.zero
     private(set) var grantedUntil = Instant.zero
     /// Whether the grant has expired at some time since the last listing.
     private var hasLapsed = false
@@ -91,7 +85,6 @@ struct OwnedConnections {
     init(_ address: IPAddress, tenure: UInt64, grantDuration: Nanoseconds) {
         self.address = address
         self.tenure = tenure
-        staleCopies = StaleCopyDetector(address)
         self.grantDuration = GrantDuration(short: grantDuration)
     }
 
@@ -107,6 +100,8 @@ struct OwnedConnections {
     /// The connections that continue here if the address returns, or that did when it last returned.
     var retainedFlows: Set<TCPFlow> { state == .owning ? flows : state == .holding ? flowsAtGain : [] }
 
+    var holder: NodeID? { evidence.holder?.node }
+
     var needsGrant: Bool { state != .none && state != .holding }
 
     var hasLeft: Bool { state == .suspended || state == .owning }
@@ -118,7 +113,7 @@ struct OwnedConnections {
 
     /// The gate suffices for a brief lapse, unless another node may have rebuilt connections that use another interface.
     func mustNotSend(at now: Instant) -> Bool {
-        if state == .suspended, successorSeenAt != nil { return true }
+        if state == .suspended, evidence.seenAt != nil { return true }
         return hasLeft && now >= max(grantedUntil, stateSince) + Self.briefLapse
     }
 
@@ -161,13 +156,26 @@ struct OwnedConnections {
     private mutating func clear(entering state: State, at now: Instant, _ actions: inout [Action]) {
         enter(state, at: now)
         if grantedUntil > now { actions.append(.grant(address, until: .zero)) }
-        (flows, refused, unforwardable, streams, holder, grantedUntil) = ([], [], [], [:], nil, .zero)
-        (endsAt, timeout, successorSeenAt, hasDroppedRebuildable) = (.distantFuture, nil, nil, false)
+        (flows, refused, unforwardable, streams, grantedUntil) = ([], [], [], [:], .zero)
+        (endsAt, timeout, hasDroppedRebuildable) = (.distantFuture, nil, false)
+        evidence.forgetHolders()
     }
 
     private mutating func dropAll(at now: Instant, _ actions: inout [Action]) {
         clear(entering: .none, at: now, &actions)
         actions.append(.drop(.all([address])))
+    }
+
+    /// Call this only once the address has left.
+    private func successor(grantor: SuccessorEvidence.Holder? = nil, _ conditions: Conditions)
+        -> SuccessorEvidence.Successor
+    {
+        if state == .owning {
+            return evidence.successor(owningSince: stateSince - grantDuration.short, grantor: grantor, conditions)
+        }
+        let grant: Nanoseconds =
+            grantDuration.isSlow(at: conditions.now) ? grantDuration.long(conditions) : grantDuration.short
+        return evidence.successor(suspendedSince: stateSince, grantor: grantor, patience: grant * 3, conditions)
     }
 
     private mutating func dropRebuildable(_ actions: inout [Action]) {
@@ -190,18 +198,18 @@ struct OwnedConnections {
     mutating func gain(_ conditions: Conditions, _ actions: inout [Action]) {
         prepareToGain(conditions, &actions)
         flowsAtGain = state == .owning ? flows : []
-        resumedFlows = state == .suspended && successorSeenAt == nil ? flows : []
-        staleCopies.didGain(at: conditions.now)
+        resumedFlows = state == .suspended && successor(conditions) == .nobody ? flows : []
         clear(entering: .holding, at: conditions.now, &actions)
         tenure &+= 1
     }
 
     /// Drops what another holder may have taken over, before a claim lets its packets in again.
     mutating func prepareToGain(_ conditions: Conditions, _ actions: inout [Action]) {
-        if state == .owning, mayBeGivenUp(conditions) { dropRebuildable(&actions) }
-        guard state == .suspended, let seenAt = successorSeenAt else { return }
+        guard hasLeft, successor(conditions) != .nobody else { return }
         // After so long, the other holder has reset the clients.
-        if conditions.now - max(seenAt, vacantAt) > conditions.policy.pauseTolerance {
+        if state == .suspended, let seenAt = evidence.seenAt,
+            conditions.now - max(seenAt, vacantAt) > conditions.policy.pauseTolerance
+        {
             actions.append(.drop(.flows(address, flows)))
             clear(entering: .none, at: conditions.now, &actions)
         } else {
@@ -213,11 +221,11 @@ struct OwnedConnections {
         guard keepsConnections else { return clear(entering: .none, at: conditions.now, &actions) }
         enter(state == .handingOver ? .owning : .suspended, at: conditions.now)
         // A process that was stopped reads its peers' messages before it notices the loss.
-        if successorSeenAt.map({ conditions.now - $0 > VirtualIPOwnershipTracker.evidenceLifetime }) == true {
-            successorSeenAt = nil
+        if evidence.seenAt.map({ conditions.now - $0 > VirtualIPOwnershipTracker.evidenceLifetime }) == true {
+            evidence.seenAt = nil
         }
-        if state == .suspended { nextListing = .zero }
         if state == .suspended {
+            nextListing = .zero
             // The move has failed, so the holder must check these connections like all others.
             refused.subtract(unforwardable)
             unforwardable = []
@@ -239,8 +247,8 @@ struct OwnedConnections {
     mutating func didSeeHolder(_ node: NodeID?, at now: Instant, _ actions: inout [Action]) {
         // A grant is better evidence, because the holder may have sent this before a pause.
         if state == .none { resetEnded(&actions) }
-        if state != .suspended || successorSeenAt == nil { successorSeenAt = now }
-        if let node, needsGrant, node != holder?.node { streams[node]?.nextAt = .zero }
+        if state != .suspended || evidence.seenAt == nil { evidence.seenAt = now }
+        if let node, needsGrant, node != holder { streams[node]?.nextAt = .zero }
     }
 
     /// A copy that is behind its client would give it neither data nor a reset. Late news drops nothing, because most
@@ -281,15 +289,10 @@ struct OwnedConnections {
     }
 
     /// Adds the connections that have arrived since the move was announced, or since the address left.
-    private mutating func add(_ new: some Sequence<TCPFlow>) {
+    mutating func add(_ new: some Sequence<TCPFlow>) {
         guard needsGrant else { return }
         let room = max(Self.maxConnections - flows.count, 0)
         change(added: Array(new.filter { !flows.contains($0) && !refused.contains($0) }.prefix(room)), removed: [])
-    }
-
-    mutating func didImport(_ imported: [TCPFlow], _ conditions: Conditions) {
-        add(imported)
-        staleCopies.didImport(imported, conditions)
     }
 
     mutating func stay(at now: Instant, _ actions: inout [Action]) {
@@ -360,30 +363,12 @@ struct OwnedConnections {
             // After a lapse, tunnels to a backend that the cluster has deselected must close before they continue.
             let isCurrent = conditions.now < grantedUntil || conditions.cluster.raft.applied >= applied
             guard hasLeft, isCurrent, !conditions.policy.isStale, isRecent else { return }
-            if state == .suspended {
-                if leaderTerm == .zero || leaderTerm > successorTerm ?? .zero { dropRebuildable(&actions) }
-                (hasDroppedRebuildable, state) = (false, .owning)
-            } else if mayBeGivenUp(conditions) {
-                let isSameHolder = holder?.node == node && holder?.leaderTerm == leaderTerm
-                if !isSameHolder || !canAwaitVerdict(conditions) { dropRebuildable(&actions) }
-            }
-            (holder, confirmedAt) = ((node, leaderTerm), max(confirmedAt, reply.sentAt))
+            let grantor: SuccessorEvidence.Holder = SuccessorEvidence.Holder(node: node, leaderTerm: leaderTerm)
+            if successor(grantor: grantor, conditions) == .unknown { dropRebuildable(&actions) }
+            if state == .suspended { (hasDroppedRebuildable, state) = (false, .owning) }
+            evidence.recordGrant(by: grantor, ofReportSentAt: reply.sentAt)
             if end > conditions.now { extendGrant(to: end, &actions) }
         }
-    }
-
-    /// Whether a holder may have rebuilt the connections by now. Its successor would not know, and its clock may be faster.
-    private func mayBeGivenUp(_ conditions: Conditions) -> Bool {
-        let maxSilence = ConnectionForwarding.maxSilence(conditions)
-        return conditions.now - max(confirmedAt, stateSince - grantDuration.short) >= maxSilence - maxSilence / 16
-    }
-
-    /// Whether only the last holder can have rebuilt the connections, in which case its next reply says so. One of two
-    /// voters may have held the address alone.
-    private func canAwaitVerdict(_ conditions: Conditions) -> Bool {
-        let raft = conditions.cluster.raft
-        guard let holder, !conditions.policy.lendsAddresses, raft.membership.voters.count > 2 else { return false }
-        return raft.leader == nil || raft.leader == holder.node
     }
 
     private mutating func extendGrant(to end: Instant, _ actions: inout [Action]) {
@@ -404,15 +389,11 @@ struct OwnedConnections {
         if state != .none, !hasLeft {
             let uninformed = conditions.cluster.connectedPeers.filter { streams[$0]?.listedAt == nil }
             grantDuration.didShareRecords(with: uninformed, at: now)
+            evidence.recordTerm(holding: address, conditions.cluster.raft)
         }
         switch state {
-        case .none: break
-        case .holding:
-            recordTerm(conditions.cluster.raft)
-            if let stale = staleCopies.turn(conditions) { actions.append(.drop(stale)) }
-            deadline = staleCopies.deadline
+        case .none, .holding: break
         case .leaving, .handingOver:
-            recordTerm(conditions.cluster.raft)
             if now >= stateSince + Self.leavingTimeout {
                 stay(at: now, &actions)
             } else if state == .handingOver, grantedUntil < now + renewalInterval * 3 {
@@ -427,16 +408,6 @@ struct OwnedConnections {
     }
 
     private var renewalInterval: Nanoseconds { grantDuration.short / 4 }
-
-    private mutating func recordTerm(_ raft: RaftCoreStatus) {
-        if raft.holdsAlone {
-            successorTerm = nil
-        } else if raft.lease != nil {
-            successorTerm = Term(raft.term.number + 1)
-        } else if raft.borrowed?.resources.map(IPAddress.init).contains(address) == true {
-            successorTerm = raft.term
-        }
-    }
 
     private mutating func serve(
         _ conditions: Conditions, peers: [NodeID], awaitsCommit: Bool, _ actions: inout [Action]
@@ -458,13 +429,13 @@ struct OwnedConnections {
         if flows.isEmpty, unforwardable.isEmpty, !isHandingOver, !awaitsCommit {
             return clear(entering: .none, at: now, &actions)
         }
-        let lastContact = max(grantedUntil, confirmedAt, stateSince)
+        let lastContact = max(grantedUntil, evidence.confirmedAt, stateSince)
         let isHeldByOutsider = conditions.cluster.reports.contains {
             !peers.contains($0.key) && $0.value.at > max(lastContact, pathsKnownAt)
                 && $0.value.heldAddresses.contains(address)
         }
         // While nobody else holds the address, it may yet return to a suspended owner.
-        let waitingSince: Instant? = (state == .owning ? lastContact : successorSeenAt).map { max($0, vacantAt) }
+        let waitingSince: Instant? = (state == .owning ? lastContact : evidence.seenAt).map { max($0, vacantAt) }
         // Only a holder resets clients, so the wait starts again after a time without one.
         if let waitingSince, now - waitingSince <= policy.pauseTolerance, conditions.cluster.isVacant(address) {
             vacantAt = now
@@ -477,19 +448,13 @@ struct OwnedConnections {
         if isHeldByOutsider { resetEnded(&actions) } else if hasTimedOut { recordSilentEnd(of: Array(flows)) }
         if isHeldByOutsider || hasTimedOut { return dropAll(at: now, &actions) }
         deadline = min(nextListing, now + renewalInterval)
-        guard state == .owning else {
-            // Stale copies would keep the holder's connections from migrating back in a move without forwarding.
-            let wait = (grantDuration.isSlow(at: now) ? grantDuration.long(conditions) : grantDuration.short) * 3
-            if successorSeenAt.map({ now - $0 > wait }) == true, !hasDroppedRebuildable {
-                dropRebuildable(&actions)
-            }
-            return
+        switch successor(conditions) {
+        // Stale copies would also keep the holder's connections from migrating back in a move without forwarding.
+        case .unknown: if !hasDroppedRebuildable { dropRebuildable(&actions) }
+        case .nobody: if isGranted(at: now) { hasDroppedRebuildable = false }
+        case .direct: break
         }
-        if mayBeGivenUp(conditions) {
-            if !canAwaitVerdict(conditions) { dropRebuildable(&actions) }
-        } else if now < grantedUntil {
-            hasDroppedRebuildable = false
-        }
+        guard state == .owning else { return }
         if timeout != policy.ownerTimeout {
             timeout = policy.ownerTimeout
             endsAt = min(now + policy.ownerTimeout, stateSince + max(policy.ownerTimeout, Self.maxOwnership))

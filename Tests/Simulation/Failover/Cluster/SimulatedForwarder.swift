@@ -41,6 +41,7 @@ final class SimulatedForwarder {
             ownerTimeout: gateway.state.drained.contains(machine.id) ? drainTimeout : ConnectionForwarding.maxOwnership,
             stopTimeout: drainTimeout, isStale: false)
         policy.lendsAddresses = cluster.options.isSpread
+        policy.holdsWithoutQuorum = cluster.options.holdsWithoutQuorum
         policy.forwardingPeers = Set(cluster.machines.map(\.id))
         return policy
     }
@@ -76,8 +77,7 @@ final class SimulatedForwarder {
             now: machine.now, cluster: view, policy: policy,
             links: Dictionary(uniqueKeysWithValues: cluster.addresses.map { ($0, mac) }),
             isFromThisMachine: { _ in false },
-            listConnections: flows, listNewConnections: acceptedFlows, isHalfOpen: { _ in false },
-            receiveCounters: { _ in [:] })
+            listConnections: flows, listNewConnections: acceptedFlows, isHalfOpen: { _ in false })
         let actions = forwarding.turn(events, conditions)
         if let broken = forwarding.brokenInvariant { cluster.fail("node \(machine.id): \(broken)") }
         perform(actions[...])

@@ -44,7 +44,6 @@ private let secondAddress = IPAddress("10.0.0.101")!
     private var leader: NodeID?
     private var losesFrames: Bool = false
     private var holdsWithoutQuorum = false
-    private var counters: [TCPFlow: TCPReceiveCounters] = [:]
 
     init() {
         for index in 0...1 { handle(.configured([address]), on: index) }
@@ -81,8 +80,7 @@ private let secondAddress = IPAddress("10.0.0.101")!
             now: now, cluster: view, policy: policy, links: links,
             isFromThisMachine: offLink[index].contains,
             listConnections: { [sockets] address in sockets[index].filter { $0.local.ip == address } },
-            listNewConnections: { _ in [] }, isHalfOpen: halfOpen.contains,
-            receiveCounters: { [counters] flows in counters.filter { flows.contains($0.key) } })
+            listNewConnections: { _ in [] }, isHalfOpen: halfOpen.contains)
     }
 
     /// Delivers all messages and probes that follow from the event.
@@ -376,42 +374,27 @@ private let secondAddress = IPAddress("10.0.0.101")!
         #expect(forwarded[0] == [])
     }
 
-    enum Segment: CaseIterable { case acknowledgingUnsentBytes, outOfOrder, keepalive, zeroWindowProbe }
-
-    @Test(arguments: Segment.allCases, [true, false])
-    mutating func rejectedRetransmissionsRevealAStaleCopy(segment: Segment, holds: Bool) {
-        let (sending, idle, working) = (Self.flow(1), Self.flow(2), Self.flow(3))
-        sockets[0] = [sending, idle, working]
-        for flow in sockets[0] { counters[flow] = TCPReceiveCounters() }
+    @Test(arguments: [false, true], [100, 600])
+    mutating func aLapseInWhichANodeCouldHoldAloneEndsWhatItCouldRebuild(holds: Bool, lapse: Int) {
+        (sockets[0], holdsWithoutQuorum) = ([Self.flow(1)], holds)
         handle(.held([]), on: 0)
-        holdsWithoutQuorum = holds
+        pass(milliseconds: lapse)
         gain(on: 0)
-        pass(milliseconds: 20_000)
-        counters[working]?.transferredBytes = 1
-        for _ in 0..<4 {
-            #expect(drops == [])
-            counters[sending]?.dataSegments += 1
-            if segment == .outOfOrder { counters[sending]?.outOfOrderSegments += 1 }
-            if segment != .keepalive, segment != .outOfOrder { counters[sending]?.sinceLastAcceptedAck = .seconds(20) }
-            counters[sending]?.hasUnreadBytes = segment == .zeroWindowProbe
-            pass(milliseconds: 400)
-        }
-        let isStale = holds && segment != .keepalive && segment != .zeroWindowProbe
-        #expect(drops == (isStale ? [.stale(address, [sending], unproven: [idle])] : []))
+        #expect(drops == (holds && lapse >= 500 ? [.rebuildable(address, among: sockets[0])] : []))
     }
 
-    @Test mutating func aStaleCopyIsFoundAfterItHasMigrated() {
-        (sockets[0], counters[Self.flow(1)], holdsWithoutQuorum) = ([Self.flow(1)], TCPReceiveCounters(), true)
-        move(from: 0)
+    /// A paused process notices its lapse late, so the lapse looks brief.
+    @Test(arguments: [false, true], [false, true])
+    mutating func aPeerThatHasRestartedMayHaveHeldAlone(holds: Bool, isHeardBeforeReturn: Bool) {
+        (sockets[0], holdsWithoutQuorum) = ([Self.flow(1)], holds)
+        pass(milliseconds: 100)
         handle(.held([]), on: 0)
-        gain(on: 1)
-        pass(milliseconds: 1000)
-        handle(.released(address), on: 0)
-        for _ in 0..<5 {
-            pass(milliseconds: 400)
-            counters[Self.flow(1)]?.outOfOrderSegments += 1
-        }
-        #expect(drops == [.stale(address, [Self.flow(1)], unproven: [])])
+        if !isHeardBeforeReturn { gain(on: 0) }
+        nodes[1] = ConnectionForwarding(timing: .lan, isUpgrade: false, seed: 3 << 40)
+        handle(.configured([address]), on: 1)
+        pass(milliseconds: 100)
+        if isHeardBeforeReturn { gain(on: 0) }
+        #expect(drops == (holds ? [.rebuildable(address, among: sockets[0])] : []))
     }
 
     @Test mutating func aSuccessorThatReturnsMuchLaterEndsNoConnection() {

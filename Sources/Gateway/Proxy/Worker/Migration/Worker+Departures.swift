@@ -102,8 +102,7 @@ extension Worker where E: ~Copyable {
             guard isServed(slot), let own = flow(of: slot) else { return false }
             let isPlain = client.isMigratable && !client.isStream
             let isRebuildable = isPlain && !hasDeliveredPartOfResponse(slot) || client.tunnelMobility == .movable
-            let backend: ConnectionSlot? = backendConnections.virtualConnection(of: request(on: clients[slot]))
-            return selection.includes(own, backend: backend.flatMap { flow(of: $0) }, isRebuildable: isRebuildable)
+            return selection.includes(own, isRebuildable: isRebuildable)
         }
         let connections = slots.filter { !clients[$0].pointee.isStream }
         for slot in connections {

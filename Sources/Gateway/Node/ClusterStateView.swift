@@ -57,7 +57,8 @@ package struct ClusterStateView: Sendable {
         AddressView(
             raft: raft, loans: state.loans, isDrained: state.drained.contains(raft.id), connectedPeers: connected,
             heldAddresses: heldAddresses, isAnycast: isAnycast, ingressBlock: ingressBlock, fence: fence,
-            reports: lastReports.mapValues { ($0.report.heldAddresses, $0.at) })
+            reports: lastReports.mapValues { ($0.report.heldAddresses, $0.at) },
+            stops: lastReports.compactMapValues(\.vitals.stoppingFor))
     }
 
     /// The replicated state to show to operators. While the commit index is unknown after a restart, this is the result

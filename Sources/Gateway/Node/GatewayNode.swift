@@ -289,8 +289,7 @@ package final class GatewayNode: Sendable {
         if isRemoved { admin.stop() }
         let stop = NodeStop(context)
         let keepsVoting: Bool = !isRemoved && isProven && view.current?.raft.survivesAStop == true
-        stop.handOver()
-        if keepsVoting { stop.awaitOtherVoters() }
+        stop.depart(mayAwaitVoters: keepsVoting)
         context.limits.stop()
         raft.perform { $0.shutDown() }
         // No packet reaches these connections any more, so they would only hold up the drain.

@@ -339,19 +339,13 @@ final class GatewayRaftApplication: RaftApplication {
         loneHolder.handleReleaseNotice(from: node, of: lastReports[node]?.report.heldAddresses ?? [])
     }
 
-    private func leavingNodes(_ raft: RaftCoreStatus, _ successors: [NodeID], connected: [NodeID]) -> [NodeID] {
-        var stopping: [NodeID] = connected.filter { peer in lastReports[peer]?.vitals.stoppingFor != nil }
-        if ownership.withState({ $0.isStopping }) { stopping.append(raft.id) }
-        if stopping.isEmpty { return [] }
-        // A stopping node must not rank below one that is already down.
-        return stopping + successors.filter { voter in voter != raft.id && !connected.contains(voter) }
-    }
-
     private func updateLastResorts(_ raft: RaftCoreStatus, connected: [NodeID]) {
         let leader = raft.leader ?? state.cluster.leader?.node
         let withBadDisks = peerVitals.compactMap { peer, report in report.impairments.affectVotes ? peer : nil }
         let successors = raft.membership.voters.filter { $0 != leader }
-        let leaving: [NodeID] = raft.survivesAStop ? leavingNodes(raft, successors, connected: connected) : []
+        var stopping: [NodeID] = connected.filter { peer in lastReports[peer]?.vitals.stoppingFor != nil }
+        if ownership.withState({ $0.isStopping }) { stopping.append(raft.id) }
+        let leaving: [NodeID] = raft.leavingNodes(stopping: stopping, among: successors, connected: connected)
         var nodes = eligibility.lastResorts(
             avoiding: state.cluster.drained.union(unfit.asSuccessors).union(withBadDisks + leaving),
             successors: successors)

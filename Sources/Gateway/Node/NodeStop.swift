@@ -6,12 +6,9 @@ import Raft
 import State
 import VirtualIP
 
-/// The waits of a stopping node, which share one deadline. docs/internals/addresses.md explains their order.
+/// Blocks the main thread through the waits of a stop, and reports how long they take. `Departure` and `FinalDrain`
+/// decide when they end.
 struct NodeStop {
-    /// The time that a stop has besides its `moveTimeout`. By default, the sum is 10 s below the unit's `TimeoutStopSec`.
-    private static let baseTimeout: Nanoseconds = .seconds(25)
-    /// How long a drain continues while it may be what keeps the virtual addresses from being served.
-    private static let outageTolerance: Nanoseconds = .seconds(1)
     private static let pollInterval: Nanoseconds = .milliseconds(2)
 
     private let context: NodeContext
@@ -23,52 +20,27 @@ struct NodeStop {
         lostBefore = Int(context.workers.statistics.moved.lost)
     }
 
-    var deadline: Instant {
-        startedAt + Self.baseTimeout + (context.configuration.moveTimeout ?? NodeConfiguration.defaultDrainTimeout)
-    }
+    var deadline: Instant { startedAt + context.mover.settings.stopTimeout }
 
-    /// Blocks until this node has given up its addresses and leadership, or has failed to.
-    func handOver() {
+    /// Blocks until this node has given up its addresses and leadership or has failed to, and the quorum can spare it.
+    func depart(mayAwaitVoters: Bool) {
+        let mover: VirtualIPMover = context.mover
         reportProgress()
-        context.mover.requestStop()
-        wait(until: deadline) { context.raft.hasStopped || context.mover.isReadyToStop }
+        mover.request { $0.requestStop(mover.settings, mayAwaitVoters: mayAwaitVoters, at: startedAt) }
+        wait(until: deadline) { context.raft.hasStopped || mover.isReadyToStop }
     }
 
-    /// Stays while the quorum needs this node because a drain has made two restarts overlap.
-    func awaitOtherVoters() {
-        let readyAt = Instant.now()
-        if mayLeave(drainedFrom: startedAt, until: readyAt) { return }
-        Log.info("stopping: waiting for another voter to return, because the quorum needs this node")
-        // The node may be elected meanwhile, and must then serve.
-        context.raft.perform { application in application.blockIngress(.nothing, for: []) }
-        context.workers.endDeparture()
-        wait(until: deadline) { mayLeave(drainedFrom: startedAt, until: readyAt) }
-    }
-
-    /// Lets requests finish while the node still votes. It accepts no clients any more, so it hurries if no other node
-    /// serves the virtual addresses.
+    /// Lets requests finish while the node still votes.
     ///
     /// - Returns: The time until which the remaining requests may continue without Raft.
     func drain(until end: Instant, isFinished: () -> Bool) -> Instant {
-        let drainStart = Instant.now()
-        var (lastBusy, lastServed) = (drainStart, drainStart)
+        var drain: FinalDrain = FinalDrain(at: .now())
         context.workers.startDraining(until: end)
         wait(until: end) {
             guard let view = context.view.current, !context.raft.hasStopped else { return true }
-            let now = Instant.now()
-            let servesAddresses: Bool = servesAddresses(view)
-            if servesAddresses, view.raft.role == .leader { return true }
-            if !servesAddresses || hasOtherHolder(view) { lastServed = now }
-            if now - lastServed >= Self.outageTolerance { return true }
-            guard isFinished() else {
-                lastBusy = now
-                return false
-            }
-            let wasBrief: Bool = lastBusy - drainStart < Self.outageTolerance
-            return wasBrief || mayLeave(drainedFrom: drainStart, until: lastBusy)
+            return drain.isOver(view.addressView, servesAddresses: servesAddresses, isIdle: isFinished(), at: .now())
         }
-        guard let view = context.view.current, servesAddresses(view) else { return end }
-        return min(end, lastServed + Self.outageTolerance)
+        return servesAddresses ? min(end, drain.hurriedEnd) : end
     }
 
     /// Call after the workers have stopped. Whatever they still had then is cut too.
@@ -84,21 +56,9 @@ struct NodeStop {
                 + (inMove > 0 && hasSuccessor ? advice : ""))
     }
 
-    private func servesAddresses(_ view: ClusterStateView) -> Bool {
-        view.state.configuration?.virtualAddresses.isEmpty == false
+    private var servesAddresses: Bool {
+        context.view.current?.state.configuration?.virtualAddresses.isEmpty == false
             && context.dataPlane.vitals.current.canHoldAddresses == true
-    }
-
-    private func hasOtherHolder(_ view: ClusterStateView) -> Bool {
-        view.connected.contains { peer in view.lastReports[peer]?.report.heldAddresses.isEmpty == false }
-    }
-
-    private func mayLeave(drainedFrom start: Instant, until end: Instant) -> Bool {
-        guard let view = context.view.current, !context.raft.hasStopped else { return true }
-        let delay = StopDelay(
-            of: view.raft.id, voters: Array(view.raft.membership.voters), connected: view.connected,
-            stops: view.lastReports.compactMapValues(\.vitals.stoppingFor))
-        return Instant.now() >= end + delay.limit(afterDraining: Self.rounded(end - start))
     }
 
     private func wait(until end: Instant, for isDone: () -> Bool) {
@@ -109,17 +69,9 @@ struct NodeStop {
     }
 
     private func reportProgress() {
-        let elapsed: Nanoseconds = Self.rounded(Instant.now() - startedAt)
+        let elapsed: Nanoseconds = StopDelay.rounded(Instant.now() - startedAt)
         guard context.dataPlane.vitals.current.stoppingFor != elapsed else { return }
         context.dataPlane.vitals.update { report in report.stoppingFor = elapsed }
         context.events.post(.perform {})
     }
-
-    /// With whole seconds, reports are rare, and a prompt stop delays nobody.
-    private static func rounded(_ duration: Nanoseconds) -> Nanoseconds { .seconds(UInt64(duration.seconds.rounded())) }
-}
-
-extension RaftCoreStatus {
-    /// With one or two voters, any stop ends the quorum, so there is none to protect.
-    var survivesAStop: Bool { membership.voters.count > 2 }
 }

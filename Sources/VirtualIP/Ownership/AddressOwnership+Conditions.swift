@@ -38,15 +38,14 @@ extension AddressOwnership {
         case reportIneligible(NodeID)
     }
 
-    /// A step of the `PlannedMove` in progress that changes what this node holds or may do next.
+    /// A step of the `Departure` in progress that changes what this node holds or may do next.
     package enum MoveProgress: Equatable, Sendable {
         /// The connections of these addresses have migrated or closed, so their loan may start or end.
         case released(Set<IPAddress>)
         case stoppedBorrowing
         /// The clients of the anycast addresses have had time to finish their requests.
         case withdrawn
-        /// The connections could not migrate, and the addresses stay for a second attempt.
-        case failed(LoanMove, at: Instant)
+        case postponedLoans(until: Instant)
         case ended
     }
 

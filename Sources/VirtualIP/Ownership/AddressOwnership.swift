@@ -5,14 +5,14 @@ import Raft
 /// state machine, which `AddressOwnershipDriver` runs for the node and for the simulator.
 ///
 /// Raft's lease or a loan comes first (`VirtualIPSpreader`). A local lease replaces it without a quorum (`LoneHolder`),
-/// and anycast replaces both (`AnycastLease`). At most one `PlannedMove` or upgrade is in progress at a time.
+/// and anycast replaces both (`AnycastLease`). At most one `Departure` or upgrade is in progress at a time.
 package struct AddressOwnership: Sendable {
     /// After failing to hold an address, a node borrows none for this long.
     package static let holdBackoff = Nanoseconds.seconds(5)
 
     private enum Stop: Sendable {
         /// The stop waits for the move in progress, but not beyond the deadline.
-        case waiting(PlannedMove.Purpose, until: Instant)
+        case waiting(Departure.Goal, until: Instant)
         case moving
         case ready
     }
@@ -41,13 +41,12 @@ package struct AddressOwnership: Sendable {
     private var actions: [Action] = []
 
     /// The move in progress. It ends with `MoveProgress.ended`.
-    package private(set) var move: PlannedMove.Purpose?
+    package private(set) var move: Departure.Goal?
     /// A leadership transfer from the log, with the term of its entry.
     private var requestedTransfer: (target: NodeID?, term: Term)?
     /// The addresses that the spreader wants to lend or return.
     private(set) var requestedLoanMove = LoanMove()
-    /// The earliest time for the second attempt of that move, or nil unless the first has failed.
-    private var loanRetryAt: Instant?
+    private var loansPostponedUntil: Instant = .zero
     /// The addresses whose connections have left, so that the spreader may let them go.
     private var released: Set<IPAddress> = []
     /// The released addresses that have not been off this machine yet. Even a brief absence counts.
@@ -151,15 +150,17 @@ package struct AddressOwnership: Sendable {
         actions += lending.changes.map(Action.propose)
         confirmSurrender(isClear: isClear)
         let departing = lending.departing.intersection(held).subtracting(turn.withheld)
-        request(LoanMove(isAnycast ? [] : departing, to: lending.nextHolder))
+        requestedLoanMove = LoanMove(isAnycast ? [] : departing, to: lending.nextHolder)
+        releasing.formIntersection(held)
         // If the transfer fails, the loan follows.
         if let successor = lending.successor, requestedTransfer == nil, stop == nil {
             requestTransfer(to: successor, in: conditions.raft.term)
         }
         startNextMove(conditions)
-        let retryAt = loanRetryAt.flatMap { $0 > conditions.now ? $0 : nil } ?? .distantFuture
+        let loansDue: Instant = loansPostponedUntil > conditions.now ? loansPostponedUntil : .distantFuture
         return RaftApplicationTurnResult(
-            deadline: min(claimDeadline, holding.deadline, lending.deadline, stopDeadline, retryAt), lent: lending.lent,
+            deadline: min(claimDeadline, holding.deadline, lending.deadline, stopDeadline, loansDue),
+            lent: lending.lent,
             longGrantees: lending.longGrantees, borrowerRequest: lending.request,
             isIdle: surrendered == nil && lending.request == nil && holding.lease == conditions.raft.lease,
             needsLease: needsLease, holdsAlone: loneHolder.blocksRaft(isClear: isClear, at: conditions.now),
@@ -223,10 +224,12 @@ package struct AddressOwnership: Sendable {
     }
 
     /// Moves all addresses away once the node is free, and then sets `isReadyToStop`.
-    package mutating func requestStop(waitingUntil deadline: Instant) {
+    package mutating func requestStop(_ settings: PlannedMove.Settings, mayAwaitVoters: Bool, at now: Instant) {
         // Waiting for the next holder of an exclusive address would only prolong the restart of a primary.
         let awaited = held.filter { !exclusive.contains($0) }
-        stop = .waiting(.stop(votingFor: loneHolder.isEnabled ? Set(awaited) : []), until: deadline)
+        let votingFor: Set<IPAddress> = loneHolder.isEnabled ? Set(awaited) : []
+        let goal: Departure.Stop = Departure.Stop(since: now, votingFor: votingFor, mayAwaitVoters: mayAwaitVoters)
+        stop = .waiting(.stop(goal), until: now + settings.maxMoveTime)
     }
 
     /// Keeps moves from starting, as an upgrade requires. Returns false if the node is busy.
@@ -243,19 +246,11 @@ package struct AddressOwnership: Sendable {
         case .released(let addresses): (released, releasing) = (addresses, addresses)
         case .stoppedBorrowing: hasStoppedBorrowing = true
         case .withdrawn: if anycast == .withdrawing { anycast = .withdrawn }
-        case .failed(let loanMove, let now):
-            // By then the spreader has noticed if the next holder is dead, and has stopped asking for the move.
-            if requestedLoanMove.includes(loanMove) { loanRetryAt = now + VirtualIPSpreader.contactTimeout }
+        case .postponedLoans(let end): loansPostponedUntil = end
         case .ended:
             if case .moving = stop { stop = .ready }
             (move, released, releasing) = (nil, [], [])
         }
-    }
-
-    private mutating func request(_ loanMove: LoanMove) {
-        if loanMove != requestedLoanMove { loanRetryAt = nil }
-        requestedLoanMove = loanMove
-        releasing.formIntersection(held)
     }
 
     private mutating func startNextMove(_ conditions: Conditions) {
@@ -263,11 +258,11 @@ package struct AddressOwnership: Sendable {
         guard !isBusy, !isReadyToStop else { return }
         if let (target, term) = requestedTransfer.take(), isTransferValid(to: target, in: term, conditions) {
             move = .leadership(to: target)
-        } else if case .waiting(let purpose, _) = stop {
+        } else if case .waiting(let goal, _) = stop {
             if anycast == .announcing { anycast = .withdrawing }
-            (move, stop) = (purpose, .moving)
-        } else if !requestedLoanMove.addresses.isEmpty, conditions.now >= loanRetryAt ?? .zero {
-            move = .loan(requestedLoanMove, isRetry: loanRetryAt != nil)
+            (move, stop) = (goal, .moving)
+        } else if !requestedLoanMove.addresses.isEmpty, conditions.now >= loansPostponedUntil {
+            move = .loan(requestedLoanMove)
         }
     }
 

@@ -16,11 +16,13 @@ package struct AddressView: Sendable {
     var fence: VirtualIPFenceKind
     /// The addresses that each other node last reported holding, with the time of the report.
     var reports: [NodeID: Report]
+    /// How long the stop of each peer has taken so far, or took before the peer left.
+    var stops: [NodeID: Nanoseconds]
 
     package init(
         raft: RaftCoreStatus, loans: VirtualIPLoanTable, isDrained: Bool, connectedPeers: [NodeID],
         heldAddresses: [IPAddress], isAnycast: Bool, ingressBlock: IngressBlockLevel, fence: VirtualIPFenceKind,
-        reports: [NodeID: Report]
+        reports: [NodeID: Report], stops: [NodeID: Nanoseconds] = [:]
     ) {
         self.raft = raft
         self.loans = loans
@@ -31,6 +33,7 @@ package struct AddressView: Sendable {
         self.ingressBlock = ingressBlock
         self.fence = fence
         self.reports = reports
+        self.stops = stops
     }
 
     func holds(_ addresses: Set<IPAddress>) -> Bool { addresses.isSubset(of: heldAddresses) }

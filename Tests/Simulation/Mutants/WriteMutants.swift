@@ -11,7 +11,7 @@ enum WriteMutants {
     /// Each mutant with the function of `Hunt` that must find it.
     private static let all = [
         ("raft", mutants), ("spread", spreadMutants), ("lone", loneMutants), ("moves", moveMutants),
-        ("forwarding", forwardingMutants), ("longLease", longLeaseMutants),
+        ("stops", stopMutants), ("forwarding", forwardingMutants), ("longLease", longLeaseMutants),
     ]
     .flatMap { simulation, mutants in mutants.map { (mutant: $0, simulation: $0.scenario ?? simulation) } }
 

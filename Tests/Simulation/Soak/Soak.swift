@@ -75,7 +75,7 @@ enum Soak {
                 case ("--lines", let number?): lines = Int(min(number, 1_000_000))
                 default:
                     print(
-                        "usage: soak [--scenario moves|forwarded-moves|forwarding|spread|needs|lone|slowdown|long-lease] "
+                        "usage: soak [--scenario moves|forwarded-moves|forwarding|stops|spread|needs|lone|slowdown|long-lease] "
                             + "[--first SEED] [--seeds COUNT] [--seconds LIMIT] [--lines OF_TRANSCRIPT]"
                     )
                     exit(2)

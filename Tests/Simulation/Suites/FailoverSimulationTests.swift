@@ -78,13 +78,19 @@ import VirtualIP
         )
     }
 
-    /// With these seeds, the lease lapses during the migration and is back before the rollback ends.
-    @Test(arguments: [377, 591] as [UInt64]) func aTransferIsRepeatedAfterABriefLapse(seed: UInt64) {
-        check(MoveScenario.run(seed: seed), "seed \(seed)")
-    }
+    /// With this seed, the lease lapses during a transfer, and returns.
+    @Test func aTransferIsRepeatedAfterABriefLapse() { check(MoveScenario.run(seed: 13), "seed 13") }
 
-    /// With this seed, the guard releases the addresses and claims them again between two turns of the gateway.
-    @Test func aMigrationNoticesTheBriefestLapse() { check(MoveScenario.run(seed: 3021), "seed 3021") }
+    /// With this seed, the address leaves and returns while all packets are blocked.
+    @Test func aMigrationNoticesTheBriefestLapse() { check(MoveScenario.runWithInterruptedExport(seed: 28), "seed 28") }
+
+    /// With this seed, a loan keeps failing, and the node must be free in between.
+    @Test func aLoanThatKeepsFailingBlocksNothing() { check(MoveScenario.runWithForwarding(seed: 63), "seed 63") }
+
+    @Test func stopsKeepClientsAndTheQuorum() {
+        let totals = run(StopScenario.run(seed:), seeds: (36, 6))
+        #expect(totals["stops", default: 0] >= 8 && totals["connections migrated", default: 0] > 0, "\(totals)")
+    }
 
     @Test func noClientHangsAfterALongOutage() { _ = run(MoveScenario.runWithLongOutage, seeds: (5, 1)) }
 
@@ -115,10 +121,11 @@ import VirtualIP
 
     /// Unoptimised, this checks only the usual move of each layout, without faults.
     @Test func everyPhaseOfAMoveSurvivesEveryFault() {
-        var reached: Set<PlannedMove.Phase> = [.ended]
+        // Only `StopScenario` takes two voters down.
+        var reached: Set<MovePhase> = [.ended, .awaitingOtherVoter]
         var totals: [String: Int] = [:]
         for (layout, plans) in MovePlan.Layout.allCases.flatMap({ [($0, MovePlan.all), ($0, MovePlan.forwarding)] }) {
-            var tried: Set<PlannedMove.Phase> = []
+            var tried: Set<MovePhase> = []
             for plan in plans.filter({ $0.layout == layout }).prefix(isOptimizedBuild ? .max : 1) {
                 let (report, phases) = MoveScenario.run(plan, seed: 1)
                 check(report, "\(plan)")
@@ -132,7 +139,7 @@ import VirtualIP
             }
             reached.formUnion(tried)
         }
-        #expect(!isOptimizedBuild || reached == Set(PlannedMove.Phase.allCases))
+        #expect(!isOptimizedBuild || reached == Set(MovePhase.allCases))
         #expect(HangExcuse.violation(in: totals) == nil)
     }
 
@@ -140,5 +147,6 @@ import VirtualIP
         #expect(SpreadScenario.run(seed: 3, recovers: false) == SpreadScenario.run(seed: 3, recovers: false))
         #expect(MoveScenario.run(seed: 3) == MoveScenario.run(seed: 3))
         #expect(ForwardingScenario.run(seed: 3) == ForwardingScenario.run(seed: 3))
+        #expect(StopScenario.run(seed: 3) == StopScenario.run(seed: 3))
     }
 }

@@ -6,11 +6,8 @@ import Raft
 import Synchronization
 import VirtualIP
 
-/// Runs each `PlannedMove` that `AddressOwnership` starts, on a thread of its own, and takes other threads' requests.
+/// Runs each `Departure` that `AddressOwnership` starts, on a thread of its own, and takes other threads' requests.
 final class VirtualIPMover: Sendable {
-    /// Workers and the kernel signal nothing, so a move that waits for clients checks them at this interval.
-    private static let clientCheckInterval = Nanoseconds.milliseconds(1)
-
     private enum Message: Sendable {
         case event(PlannedMove.Event)
         case peer(ConnectionMigrationMessage, from: NodeID)
@@ -18,7 +15,8 @@ final class VirtualIPMover: Sendable {
 
     /// A move with the connections that the workers have given to it. Confined to the mover thread.
     private struct Run {
-        var move: PlannedMove
+        var move: Departure
+        var events: [PlannedMove.Event] = []
         var departing = DepartingConnections(addresses: [], workers: 0)
         var recipient: NodeID?
         var tlsObstacle: String?
@@ -89,8 +87,6 @@ final class VirtualIPMover: Sendable {
         done()
     }
 
-    func requestStop() { request { $0.requestStop(waitingUntil: .now() + settings.maxWaitBeforeStop) } }
-
     var isReadyToStop: Bool { ownership.withState { $0.isReadyToStop } }
 
     /// Call this after each turn of the consensus loop.
@@ -110,25 +106,32 @@ final class VirtualIPMover: Sendable {
         ThreadPriority.raiseBelowConsensus()
         while !isReadyToStop {
             _ = wait(until: .distantFuture)
-            guard let purpose = ownership.withState({ $0.move }) else { continue }
-            var run = Run(move: PlannedMove(purpose, id: .random(in: 1 ... .max), settings))
-            while run.move.phase != .ended { turn(&run) }
-            if case .leadership = purpose, view.current?.raft.role == .leader {
+            guard let goal = ownership.withState({ $0.move }) else { continue }
+            var run = Run(move: Departure(goal, seed: .random(in: 0 ..< .max / 2), settings, at: .now()))
+            while !run.move.hasEnded { turn(&run) }
+            if case .leadership = goal, view.current?.raft.role == .leader {
                 vitals.update { report in report.failedTransfers += 1 }
             }
         }
     }
 
     private func turn(_ run: inout Run) {
-        if let state = run.move.awaitedClients, let event = check(state, of: run.departing) { run.move.record(event) }
-        if let cluster = view.current?.addressView,
-            let actions = run.move.turn(ownership.withState { PlannedMove.Conditions(cluster, $0, at: .now()) })
-        {
+        let event: PlannedMove.Event? =
+            run.events.isEmpty
+            ? run.move.awaitedClients.flatMap { check($0, of: run.departing) } : run.events.removeFirst()
+        if let conditions = currentConditions(), let actions = run.move.turn(event, conditions) {
             for action in actions { perform(action, &run) }
-            return
+        } else if run.events.isEmpty {
+            for message in wait(until: run.move.nextTurn(after: .now())) { handle(message, &run) }
         }
-        let nextCheck = run.move.awaitedClients == nil ? .distantFuture : Instant.now() + Self.clientCheckInterval
-        for message in wait(until: min(run.move.deadline, nextCheck)) { handle(message, &run) }
+    }
+
+    private func currentConditions() -> PlannedMove.Conditions? {
+        guard let cluster = view.current?.addressView else { return nil }
+        let owned: Int = connections?.ownedConnections ?? 0
+        return ownership.withState {
+            PlannedMove.Conditions(cluster, $0, settings, ownedConnections: owned, at: .now())
+        }
     }
 
     private func wait(until deadline: Instant) -> [Message] {
@@ -139,22 +142,22 @@ final class VirtualIPMover: Sendable {
 
     private func handle(_ message: Message, _ run: inout Run) {
         switch message {
-        case .event(let event): run.move.record(event)
+        case .event(let event): run.events.append(event)
         case .peer(.acknowledgement(let move, let count), let node):
             if move == run.move.id, let offered = run.exported?.count, count < offered {
                 Log.warning("vip: node \(node) took over \(count) of \(offered) open connections")
             }
-            run.move.record(.acknowledged(move: move, by: node))
+            run.events.append(.acknowledged(move: move, by: node))
         case .peer(.tunnelsReceived(let move, let bytes), let node):
-            if run.move.isOffering(move, to: node) { exporter?.offer(&run.exported!, to: node, receivedBytes: bytes) }
-        case .peer(.discarded(let move), let node): run.move.record(.discarded(move: move, by: node))
-        case .peer(.neverReceived(let move), let node): run.move.record(.neverReceived(move: move, by: node))
+            guard move == run.move.id, run.move.attempt?.state == .migrating(.offering, to: node) else { return }
+            exporter?.offer(&run.exported!, to: node, receivedBytes: bytes)
+        case .peer(.discarded(let move), let node): run.events.append(.discarded(move: move, by: node))
+        case .peer(.neverReceived(let move), let node): run.events.append(.neverReceived(move: move, by: node))
         case .peer: break
         }
     }
 
     private func check(_ state: PlannedMove.ClientState, of departing: DepartingConnections) -> PlannedMove.Event? {
-        if state == .noneOwned { return connections?.ownedConnections ?? 0 == 0 ? .clientsReady : nil }
         if state == .requestsFinished { return departing.isDrained ? .clientsReady : nil }
         do throws(SystemError) {
             let open = try SocketDiagnostics(ofGatewayWith: ownership.ports).connectionCount(
@@ -184,7 +187,7 @@ final class VirtualIPMover: Sendable {
                 Log.warning("vip: TLS connections end in this move, because \(obstacle)")
             }
             workers.depart(run.departing, DepartureLimits(overdueSince: overdueSince, idleDeadline: idleDeadline))
-        case .endDeparture: workers.endDeparture()
+        case .endRelease: workers.endDeparture()
         case .resumeReleased:
             workers.adoptTunnels(run.departing.takeTunnels())
             workers.adoptConnections(run.departing.take().compactMap(MigratedConnection.init(owning:)))
@@ -193,8 +196,12 @@ final class VirtualIPMover: Sendable {
             let (exported, summary) = exporter.export(
                 run.departing, move: id, to: run.recipient, resetsOpenConnections: resetsOpenConnections)
             run.exported = exported
-            run.move.record(.exported(summary))
-        case .exported(let action): run.exported = run.exported.take().flatMap { exporter?.perform(action, on: $0) }
+            run.events.append(.exported(summary))
+        case .exported(let action):
+            if action == .resume(isOnlyCopy: false), run.exported?.hasKeys == true, let node = run.recipient {
+                Log.warning("vip: resetting open TLS connections, because node \(node) may still have their keys")
+            }
+            run.exported = run.exported.take().flatMap { exporter?.perform(action, on: $0) }
         case .dropConnections(let addresses): workers.dropConnections(addresses)
         case .transferLeadership(let target):
             raft.transferLeadership(to: target) { [mailbox] refusal in
@@ -215,11 +222,14 @@ final class VirtualIPMover: Sendable {
             let open = SocketDiagnostics.knownFlows(
                 to: includesOpenConnections ? addresses : [], ofGatewayWith: ownership.ports)
             let count = run.departing.interruptedCount + Set(open).subtracting(run.exported?.flows ?? []).count
-            guard count > 0 else { return }
+            guard count > 0, let wait = run.move.requestWait else { return }
+            let timeout: Nanoseconds = wait.upperBound - wait.lowerBound
             workers.moves.addLost(count)
             Log.warning(
-                "vip: the move cuts requests that are still in flight: \(count); moveTimeout is \(run.move.timeout)")
+                "vip: the move cuts requests that are still in flight: \(count); moveTimeout is \(timeout)")
         case .warn(let warning): Log.warning("vip: \(warning)")
+        case .reportWaitForVoter:
+            Log.info("stopping: waiting for another voter to return, because the quorum needs this node")
         }
     }
 }

@@ -103,7 +103,7 @@ extension ConnectionForwarding {
         }
     }
 
-    /// A step of a `PlannedMove`. The first two are answered by `Action.reportMove`.
+    /// A step of a `MoveAttempt`. The first two are answered by `Action.reportMove`.
     package enum MoveRequest: Equatable, Sendable {
         /// Probes the path, and tells the peers of the open connections while traffic flows.
         case announce(move: UInt64, Set<IPAddress>, to: NodeID)

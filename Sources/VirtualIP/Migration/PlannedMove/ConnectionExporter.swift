@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Raft
 
-/// Performs the actions of a `PlannedMove` on the connections that it exports. Nothing here waits for another node.
+/// Performs the actions of a `MoveAttempt` on the connections that it exports. Nothing here waits for another node.
 package struct ConnectionExporter: Sendable {
     /// The part of `TunnelOfferChunk.maxTotalBytes` that the TLS sessions of HTTP connections may take.
     private static let maxSessionBytes = TunnelOfferChunk.maxTotalBytes / 2
@@ -68,9 +68,7 @@ package struct ConnectionExporter: Sendable {
             exported.encodeChunks(maxBytes: TunnelOfferChunk.maxTotalBytes)
         }
         (summary.released, summary.captured) = (sockets.count + tunnels.count, exported.count)
-        (summary.sockets, summary.chunks, summary.hasKeys) = (
-            flows.count, exported.unsentChunks.count, exported.hasKeys
-        )
+        (summary.sockets, summary.chunks) = (flows.count, exported.unsentChunks.count)
         return (exported, summary)
     }
 

@@ -2,7 +2,7 @@ import Posix
 
 /// Connections that were captured with TCP_REPAIR for a move to another node.
 package struct ExportedConnections {
-    /// The `PlannedMove.id`.
+    /// The `MoveAttempt.id`.
     let move: UInt64
     let addresses: [IPAddress]
     /// Whether the connections go to a node that already holds their address.
@@ -21,7 +21,7 @@ package struct ExportedConnections {
     var window: TunnelTransferWindow?
     /// The encoded size of `idleSessions`.
     var idleSessionBytes = 0
-    var hasKeys = false
+    package internal(set) var hasKeys = false
     /// The public key of the recipient's `SessionKeyring`.
     var recipientKey: [UInt8]?
     var isOffered = false

@@ -4,7 +4,7 @@ import Simulation
 import VirtualIP
 
 /// A deterministic, single-threaded simulation of a cluster with virtual addresses. It runs the real Raft core,
-/// `AddressOwnership`, `PlannedMove`, `ConnectionForwarding`, claim driver, and tables of imported connections and of records. The network,
+/// `AddressOwnership`, `Departure`, `ConnectionForwarding`, claim driver, and tables of imported connections and of records. The network,
 /// disks, clocks, kernels, workers and clients are models. A scenario injects faults and adds invariants.
 final class SimulatedCluster {
     struct Options {
@@ -52,9 +52,9 @@ final class SimulatedCluster {
         var willPropose: ((VirtualIPLoanChange, _ by: SimulatedGateway) -> Void)?
         var didClaim: ((SimulatedMachine) -> Void)?
         var didOfferBatch: ((_ owner: SimulatedMachine, _ holder: SimulatedMachine) -> Void)?
-        var didEnterPhase: ((PlannedMove, _ on: SimulatedGateway) -> Void)?
+        var didEnterPhase: ((Departure, _ on: SimulatedGateway) -> Void)?
         var willPerform: ((PlannedMove.Action, _ on: SimulatedGateway) -> Void)?
-        var willExit: ((SimulatedGateway) -> Void)?
+        var willShutDown: ((SimulatedGateway) -> Void)?
     }
 
     let options: Options

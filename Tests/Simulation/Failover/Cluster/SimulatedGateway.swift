@@ -22,13 +22,16 @@ final class SimulatedGateway {
     private(set) var importer: SimulatedImporter!
     private(set) var rebuilder: SimulatedRebuilder!
     private(set) var forwarder: SimulatedForwarder?
-    private(set) var isStopping = false
+    private var stoppingSince: Instant?
+    /// The true time at which the last request to the node's own addresses ends.
+    var ownRequestsEndAt = Instant.zero
     private(set) var routerAnsweredAt = Instant.zero
     private(set) var lastNoticeAt = Instant.zero
     private var scheduler = RaftApplicationTurnScheduler()
     private var lastStatus: RaftCoreStatus?
     private var lastConnected: [NodeID] = []
     private var reports: [NodeID: AddressView.Report] = [:]
+    private var stops: [NodeID: Nanoseconds] = [:]
     /// The random number that identifies this process.
     let boot: UInt64
     private var proposals: UInt64 = 0
@@ -60,6 +63,8 @@ final class SimulatedGateway {
         (importer, rebuilder) = (SimulatedImporter(self), SimulatedRebuilder(self))
         if options.forwardsConnections { forwarder = SimulatedForwarder(self) }
     }
+
+    var isStopping: Bool { stoppingSince != nil }
 
     var threads: [SimulatedThread] { ownThreads + [addressGuard.supervisor] }
 
@@ -109,18 +114,30 @@ final class SimulatedGateway {
     /// Follows `GatewayNode.stop`.
     func stopGracefully() {
         machine.trace("stops")
-        isStopping = true
-        request { $0.requestStop(waitingUntil: machine.now + mover.settings.maxWaitBeforeStop) }
-        exitWhenReady()
+        stoppingSince = machine.now
+        sendReport()
+        request { $0.requestStop(mover.settings, mayAwaitVoters: true, at: machine.now) }
+        shutDownWhenReady()
     }
 
-    private func exitWhenReady() {
+    private func shutDownWhenReady() {
         guard ownership.withState({ $0.isReadyToStop }) else {
-            return consensus.run(after: .milliseconds(1), exitWhenReady)
+            return consensus.run(after: .milliseconds(1), shutDownWhenReady)
         }
         perform { [self] _ in
-            cluster.observers.willExit?(self)
+            cluster.observers.willShutDown?(self)
             ownership.shutDown(addressGuard, at: machine.now)
+            exitWhenOver(FinalDrain(at: machine.now))
+        }
+    }
+
+    private func exitWhenOver(_ drain: FinalDrain) {
+        var drain = drain
+        let isIdle = cluster.now >= ownRequestsEndAt
+        if let view, !drain.isOver(view, servesAddresses: true, isIdle: isIdle, at: machine.now) {
+            return consensus.run(after: .milliseconds(2)) { [self, drain] in exitWhenOver(drain) }
+        }
+        perform { [self] _ in
             core.stepDown(at: machine.now)
             exitAsFollower()
         }
@@ -176,8 +193,9 @@ final class SimulatedGateway {
     }
 
     private func sendReport() {
+        let stoppingFor = stoppingSince.map { StopDelay.rounded(machine.now - $0) }
         cluster.network.broadcastBulk(from: machine) { [id = machine.id, held] peer in
-            peer.reports[id] = (held, peer.machine.now)
+            (peer.reports[id], peer.stops[id]) = ((held, peer.machine.now), stoppingFor)
             peer.turn()
         }
     }
@@ -199,6 +217,7 @@ final class SimulatedGateway {
                 }
                 performOwnershipActions()
             } else {
+                deprioritizeLeavingNodes(connected: connected)
                 let status = core.status
                 scheduler.recordTurn(status.lease, peers, runApplication(status, connected), at: machine.now)
             }
@@ -208,6 +227,13 @@ final class SimulatedGateway {
             core.tick(at: machine.now)
             turn(mayBeSkipped: true)
         }
+    }
+
+    private func deprioritizeLeavingNodes(connected: [NodeID]) {
+        guard let raft = lastStatus else { return }
+        let stopping = connected.filter { stops[$0] != nil } + (isStopping ? [machine.id] : [])
+        let successors = raft.membership.voters.filter { $0 != raft.leader }
+        core.deprioritize(Set(raft.leavingNodes(stopping: stopping, among: successors, connected: connected)))
     }
 
     private func runApplication(_ status: RaftCoreStatus, _ connected: [NodeID]) -> RaftApplicationTurnResult {
@@ -234,7 +260,7 @@ final class SimulatedGateway {
         view = AddressView(
             raft: status, loans: state.loans, isDrained: state.drained.contains(machine.id), connectedPeers: connected,
             heldAddresses: held, isAnycast: ownership.withState { $0.isAnycast },
-            ingressBlock: addressGuard.ingressBlock, fence: addressGuard.fence, reports: reports)
+            ingressBlock: addressGuard.ingressBlock, fence: addressGuard.fence, reports: reports, stops: stops)
         lastStatus = status
         mover.didPublishView()
         core.apply(result, at: machine.now)

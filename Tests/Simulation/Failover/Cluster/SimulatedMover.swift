@@ -2,14 +2,14 @@ import Posix
 import Raft
 import VirtualIP
 
-/// Runs `PlannedMove` as `VirtualIPMover` does. Each action takes time, so a fault can strike between any two.
+/// Runs `Departure` as `VirtualIPMover` does. Each action takes time, so a fault can strike between any two.
 final class SimulatedMover {
     static let convergenceTime = Nanoseconds.milliseconds(300)
 
     private unowned let gateway: SimulatedGateway
     let thread: SimulatedThread
     let settings: PlannedMove.Settings
-    private(set) var move: PlannedMove?
+    private(set) var move: Departure?
     private var isPerforming = false
     private var inbox: [PlannedMove.Event] = []
     private var departure = SimulatedWorkers.Departure([], migrates: false)
@@ -45,21 +45,22 @@ final class SimulatedMover {
 
     private func turn() {
         if isPerforming { return }
-        if move == nil, let purpose = gateway.ownership.withState({ $0.move }) {
-            move = PlannedMove(purpose, id: cluster.draw(), settings)
+        if move == nil, let goal = gateway.ownership.withState({ $0.move }) {
+            move = Departure(goal, seed: cluster.draw(), settings, at: machine.now)
             cluster.count("moves")
             didEnterPhase()
             return perform([])
         }
-        for event in inbox { move?.record(event) }
-        inbox = []
-        guard move != nil, let view = gateway.view else { return }
-        if let state = move?.awaitedClients, areClients(in: state) { move?.record(.clientsReady) }
-        guard
-            let actions = move?.turn(gateway.ownership.withState { PlannedMove.Conditions(view, $0, at: machine.now) })
-        else {
-            let nextCheck = move?.awaitedClients == nil ? .distantFuture : machine.now + .milliseconds(1)
-            return thread.setTimer(at: min(move?.deadline ?? .distantFuture, nextCheck), turn)
+        guard let view = gateway.view, move != nil else { return inbox = [] }
+        let areClientsReady = inbox.isEmpty && move?.awaitedClients.map(areClients) == true
+        let event = areClientsReady ? .clientsReady : inbox.isEmpty ? nil : inbox.removeFirst()
+        let owned = gateway.forwarder?.forwarding.status.ownedConnections ?? 0
+        let conditions = gateway.ownership.withState {
+            PlannedMove.Conditions(view, $0, settings, ownedConnections: owned, at: machine.now)
+        }
+        guard let actions = move?.turn(event, conditions) else {
+            if !inbox.isEmpty { return turn() }
+            return thread.setTimer(at: move?.nextTurn(after: machine.now) ?? .distantFuture, turn)
         }
         perform(actions[...])
         didEnterPhase()
@@ -67,8 +68,8 @@ final class SimulatedMover {
 
     private func didEnterPhase() {
         guard let move else { return }
-        machine.trace("enters \(move.phase)")
-        if [.transferringLeadership, .changingLoan, .returningLoans].contains(move.phase),
+        machine.trace("enters \(MovePhase(move))")
+        if MovePhase(move) == .handingOver,
             let (socket, _) = exported.first(where: {
                 $0.socket.state == .frozen && $0.socket.hasRequest && !$0.image.hasRequest
             })
@@ -83,7 +84,6 @@ final class SimulatedMover {
         case .requestsFinished: gateway.workers.haveFinishedRequests(of: departure)
         case .connectionsReleased: departure.released.count >= openSockets.count
         case .connectionsClosed: openSockets.isEmpty
-        case .noneOwned: gateway.forwarder?.forwarding.status.ownedConnections == 0
         }
     }
 
@@ -99,7 +99,7 @@ final class SimulatedMover {
                 return perform(actions.dropFirst())
             }
             isPerforming = false
-            if move?.phase == .ended {
+            if move?.hasEnded == true {
                 move = nil
                 replaceDeparture(with: SimulatedWorkers.Departure([], migrates: false))
                 if !exported.isEmpty { cluster.fail("the move on node \(machine.id) left frozen connections") }
@@ -126,7 +126,7 @@ final class SimulatedMover {
             gateway.perform { $0.addressGuard.blockIngress(level, for: addresses) }
         case .releaseConnections(let overdueSince, let idleDeadline):
             workers.release(departure, overdueSince: overdueSince, idleDeadline: idleDeadline)
-        case .endDeparture: workers.endDeparture()
+        case .endRelease: workers.endDeparture()
         case .resumeReleased:
             workers.adopt(departure.released)
             departure.released = []
@@ -144,7 +144,7 @@ final class SimulatedMover {
         case .warn(let warning):
             machine.trace("warns: \(warning)")
             if case .announcementTimedOut = warning { expectedTransfer = nil }
-        case .startRoutedForwarding, .stopRoutedForwarding: break
+        case .startRoutedForwarding, .stopRoutedForwarding, .reportWaitForVoter: break
         }
     }
 
@@ -177,12 +177,11 @@ final class SimulatedMover {
             departure.addresses.contains(client.address) && !exported.contains { $0.socket.client === client }
         }
         (summary.captured, summary.sockets) = (exported.count, exported.count)
-        summary.hasKeys = exported.contains { $0.socket.client.kind == .tls }
-        move?.record(.exported(summary))
+        inbox.append(.exported(summary))
     }
 
     /// Follows `ConnectionExporter.perform`.
-    private func perform(_ action: PlannedMove.ExportAction, _ move: PlannedMove) {
+    private func perform(_ action: PlannedMove.ExportAction, _ move: Departure) {
         let (id, images) = (machine.id, exported.map(\.image))
         let clients = images.map(\.client) + clientsToReset
         switch action {

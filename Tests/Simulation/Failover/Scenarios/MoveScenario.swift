@@ -7,11 +7,11 @@ import VirtualIP
 /// whether the move has left the records of the connections intact.
 package final class MoveScenario {
     private let plan: MovePlan
-    private let fault: (kind: MovePlan.Fault, phase: PlannedMove.Phase)?
+    private let fault: (kind: MovePlan.Fault, phase: MovePhase)?
     private let cluster: SimulatedCluster
     /// The machines that the addresses leave and go to.
     private var (source, recipient): (SimulatedMachine?, SimulatedMachine?)
-    private var phases: [PlannedMove.Phase] = []
+    private var phases: [MovePhase] = []
     private var hasMoveEnded = false
     private var hasInjectedFault = false
     private var faultEndsAt = Instant.zero
@@ -33,7 +33,7 @@ package final class MoveScenario {
         var random = RandomSource(seed: seed)
         let plan = random.choose(MovePlan.all.filter { $0.obstacle == .none && $0.layout != .anycast })
         let (report, phases) = run(plan, seed: seed)
-        let phase: PlannedMove.Phase = random.choose([.blockingAllPackets, .exporting, .offering])
+        let phase: MovePhase = random.choose([.blockingAllPackets, .exporting, .offering])
         guard report.violation == nil, phases.contains(phase) else { return report }
         return run(plan, random.choose([.stall, .stall, .lostLease]), in: phase, seed: seed)
     }
@@ -55,18 +55,18 @@ package final class MoveScenario {
     }
 
     /// Also returns the phases that the move went through.
-    package static func run(_ plan: MovePlan, seed: UInt64) -> (ScenarioReport, [PlannedMove.Phase]) {
+    package static func run(_ plan: MovePlan, seed: UInt64) -> (ScenarioReport, [MovePhase]) {
         let scenario = MoveScenario(plan, nil, seed: seed)
         return (scenario.run(), scenario.phases)
     }
 
-    package static func run(_ plan: MovePlan, _ fault: MovePlan.Fault, in phase: PlannedMove.Phase, seed: UInt64)
+    package static func run(_ plan: MovePlan, _ fault: MovePlan.Fault, in phase: MovePhase, seed: UInt64)
         -> ScenarioReport
     {
         MoveScenario(plan, (fault, phase), seed: seed).run()
     }
 
-    private init(_ plan: MovePlan, _ fault: (MovePlan.Fault, PlannedMove.Phase)?, seed: UInt64) {
+    private init(_ plan: MovePlan, _ fault: (MovePlan.Fault, MovePhase)?, seed: UInt64) {
         self.plan = plan
         self.fault = fault
         cluster = SimulatedCluster(plan.options, random: RandomSource(seed: mix(seed)))
@@ -145,33 +145,29 @@ package final class MoveScenario {
         }
     }
 
-    private func didEnter(_ move: PlannedMove, on gateway: SimulatedGateway) {
+    private func didEnter(_ move: Departure, on gateway: SimulatedGateway) {
         guard gateway.machine === source else { return }
-        checkBlockTime(move, gateway)
+        let phase = MovePhase(move)
+        checkBlockTime(in: phase, gateway)
         guard !hasMoveEnded else { return }
-        if move.phase == .ended {
-            // The second attempt of a loan belongs to the same move.
-            let isFirstAttempt = if case .loan(_, isRetry: false) = move.purpose { true } else { false }
-            hasMoveEnded = !isFirstAttempt || phases.contains(.changingLoan) || plan.obstacle == .deadBorrower
-            return
-        }
-        if plan.obstacle == .lostWithdrawal, move.phase == .transferringLeadership, let source, let recipient {
+        guard phase != .ended else { return hasMoveEnded = true }
+        if plan.obstacle == .lostWithdrawal, phase == .handingOver, let source, let recipient {
             cluster.network.moveCuts.insert(.init(from: source.index, to: recipient.index))
         }
-        let isNew = !phases.contains(move.phase)
-        if isNew { phases.append(move.phase) }
+        let isNew = !phases.contains(phase)
+        if isNew { phases.append(phase) }
         // A client arrives in every phase, and two others send a request and a FIN at the last moment.
         if let address = cluster.addresses.first(where: move.addresses.contains), isNew {
             SimulatedClient(.plain, to: address, in: cluster, thinkTime: milliseconds(0...20))
         }
-        if move.phase == .blockingAllPackets {
+        if phase == .blockingAllPackets {
             let idle = gateway.machine.sockets.filter { $0.state == .released }.map(\.client).filter {
                 $0.thinkTime != nil && $0.state == .idle
             }
             idle.last?.sendRequest()
             idle.first?.close()
         }
-        guard let fault, isNew, move.phase == fault.phase else { return }
+        guard let fault, isNew, phase == fault.phase else { return }
         cluster.schedule(after: cluster.chance(500) ? .zero : cluster.draw(microseconds(0...150))) { [self] in
             inject(fault.kind)
         }
@@ -282,8 +278,8 @@ package final class MoveScenario {
     }
 
     /// A drain starts with a long wait, which must not keep new clients waiting.
-    private func checkBlockTime(_ move: PlannedMove, _ gateway: SimulatedGateway) {
-        if fault == nil, move.phase == .awaitingRequests, gateway.addressGuard.ingressBlock != .nothing {
+    private func checkBlockTime(in phase: MovePhase, _ gateway: SimulatedGateway) {
+        if fault == nil, phase == .awaitingRequests, gateway.addressGuard.ingressBlock != .nothing {
             cluster.fail("new clients are blocked while the move waits for requests")
         }
     }
@@ -303,7 +299,7 @@ package final class MoveScenario {
 
     /// Each client sends one more request, and must get a response or a reset.
     private func checkClients() {
-        // The second attempt of a loan must not add clients that never stop.
+        // A later move must not add clients that never stop.
         hasMoveEnded = true
         for client in cluster.clients {
             client.thinkTime = nil

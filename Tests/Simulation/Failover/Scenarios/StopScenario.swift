@@ -15,6 +15,8 @@ package final class StopScenario {
         case transfer
         /// The first offer of connections is lost, and a request outlasts the wait.
         case lostOffer
+        /// Each node restarts in turn, after a pause that would suffice if no stop had to wait for requests.
+        case rolling
     }
 
     /// Requests of this length finish within every wait of a stop.
@@ -23,6 +25,12 @@ package final class StopScenario {
     private let script: Script
     private let cluster: SimulatedCluster
     private var firstWaits: [NodeID: Instant] = [:]
+    /// For each borrower that awaits its requests, the leader to which it means to offer the connections.
+    private var awaitedLeaders: [NodeID: NodeID] = [:]
+    private var latestLeader: (node: NodeID, since: Instant)?
+    private var hasHandedOver = false
+    /// Whether another node was elected during the lapse.
+    private var isFailover = false
 
     package static func run(seed: UInt64) -> ScenarioReport {
         run(Script.allCases[Int(seed % UInt64(Script.allCases.count))], seed: seed)
@@ -50,7 +58,8 @@ package final class StopScenario {
         cluster.run(for: .milliseconds(cluster.options.isSpread ? 900 : 200))
         addClients()
         cluster.run(for: cluster.draw(milliseconds(250...350)))
-        (cluster.observers.willPerform, cluster.observers.willExit) = (willPerform, willExit)
+        (cluster.observers.willPerform, cluster.observers.willShutDown) = (willPerform, willShutDown)
+        cluster.observers.didClaim = didClaim
         if let leader = cluster.leader { causeStops(leader) } else { cluster.fail("nobody leads after the start") }
         cluster.expect("the end of all stops", within: .seconds(12)) { !cluster.gateways.contains(where: \.isStopping) }
         cluster.expect("a holder for every address", within: .seconds(1)) { cluster.areAllAddressesHeld }
@@ -77,7 +86,7 @@ package final class StopScenario {
         case .alone: cluster.choose([leader, follower]).stopGracefully()
         case .lapse:
             cluster.network.cuts = Set(cluster.machines.flatMap { cluster.network.links(of: $0).outgoing })
-            cluster.schedule(in: milliseconds(45...70)) { [cluster] in cluster.network.cuts = [] }
+            cluster.schedule(in: milliseconds(38...55)) { [cluster] in cluster.network.cuts = [] }
             cluster.run(for: cluster.draw(milliseconds(0...25)))
             leader.stopGracefully()
         case .together:
@@ -95,7 +104,31 @@ package final class StopScenario {
             cluster.run(for: .milliseconds(1))
             cluster.network.moveCuts = Set(cluster.network.links(of: leader.machine).outgoing)
             leader.stopGracefully()
+        case .rolling: restartInTurn()
         }
+    }
+
+    /// Peers report whole seconds, so the pause has a second to spare.
+    private func restartInTurn() {
+        let downtime = cluster.draw(milliseconds(100...1500))
+        let pause = downtime + .milliseconds(1500)
+        cluster.observers.didHandleEvent = { [cluster] in
+            if cluster.gateways.count < 2 { cluster.fail("two of three voters are down") }
+        }
+        let first = cluster.choose(cluster.machines)
+        for machine in [first, cluster.choose(cluster.machines.filter { $0 !== first })] {
+            machine.gateway?.ownRequestsEndAt =
+                cluster.now + cluster.choose([.zero, cluster.draw(milliseconds(0...4000))])
+            machine.gateway?.stopGracefully()
+            restart(machine, after: downtime)
+            cluster.run(for: pause)
+        }
+        cluster.expect("all restarts") { cluster.gateways.count { !$0.isStopping } == cluster.machines.count }
+    }
+
+    private func restart(_ machine: SimulatedMachine, after downtime: Nanoseconds) {
+        guard machine.gateway != nil else { return cluster.schedule(after: downtime, machine.start) }
+        cluster.schedule(after: .milliseconds(10)) { [self] in restart(machine, after: downtime) }
     }
 
     private func waitBriefly() {
@@ -107,40 +140,62 @@ package final class StopScenario {
     private func willPerform(_ action: PlannedMove.Action, on gateway: SimulatedGateway) {
         let node = gateway.machine.id
         switch action {
-        case .announce:
+        case .announce(let recipient):
+            awaitedLeaders[node] = recipient == gateway.core.status.leader ? recipient : nil
             firstWaits[node] = firstWaits[node] ?? cluster.now
-            if cluster.options.forwardsConnections, script == .alone || script == .lapse {
+            if cluster.options.forwardsConnections, script == .alone || script == .lapse && !isFailover {
                 cluster.fail("node \(node) falls back although its connections could stay")
             }
+        case .transferLeadership: hasHandedOver = true
         case .releaseConnections:
+            if let awaited = awaitedLeaders[node], let (leader, since) = latestLeader, leader != awaited,
+                cluster.now - since > .milliseconds(20)
+            {
+                cluster.fail("node \(node) prepares an offer for a former leader")
+            }
             // The offer and its withdrawal take half a second.
             let limit = gateway.mover.settings.drainTimeout + .milliseconds(600)
             if script == .lostOffer, let start = firstWaits[node], cluster.now - start > limit {
                 cluster.fail("node \(node) waits for requests a second time")
             }
+        case .reportWaitForVoter: cluster.count("waits for a voter")
         case .exported(.withdrawOffer): cluster.network.moveCuts = []
         default: break
         }
     }
 
-    private func willExit(_ gateway: SimulatedGateway) {
+    private func didClaim(_ machine: SimulatedMachine) {
+        guard let gateway = machine.gateway, gateway.core.role == .leader else { return }
+        if latestLeader?.node != machine.id { latestLeader = (machine.id, cluster.now) }
+        if script == .lapse, !hasHandedOver, !gateway.isStopping { isFailover = true }
+    }
+
+    private func willShutDown(_ gateway: SimulatedGateway) {
         cluster.count("stops")
         if !gateway.held.isEmpty { cluster.fail("node \(gateway.machine.id) exits while it holds an address") }
     }
 
-    /// No client loses a connection that can migrate, unless its request outlasts the wait.
-    private func checkClients() {
-        let mustSurvive = cluster.clients.filter { client in
-            client.serviceTime.upperBound <= Self.requestTimes.upperBound
-                && (client.kind == .tls || client.kind == .plain && script != .lapse)
+    /// Whether the client's connection must outlive all stops. If a stop overlaps with another move, a reset is right.
+    private func mustSurvive(_ client: SimulatedClient) -> Bool {
+        guard client.kind != .unmovable, client.serviceTime.upperBound <= Self.requestTimes.upperBound else {
+            return false
         }
+        return switch script {
+        case .alone, .lostOffer, .rolling: true
+        case .lapse: !isFailover || client.kind == .tls && cluster.options.forwardsConnections
+        case .together, .transfer: false
+        }
+    }
+
+    private func checkClients() {
         for client in cluster.clients {
             client.thinkTime = nil
             client.sendRequest()
         }
         cluster.run(for: .seconds(6)) { !cluster.hasPendingClients }
         cluster.checkNoClientHangs()
-        if let client = mustSurvive.first(where: { !$0.isOpen }) {
+        if script == .lapse, !isFailover { cluster.count("stops that outlast a lapse") }
+        if let client = cluster.clients.first(where: { mustSurvive($0) && !$0.isOpen }) {
             cluster.fail("client \(client.number) (\(client.kind)) was \(client.state)")
         }
     }

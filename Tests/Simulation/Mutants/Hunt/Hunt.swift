@@ -86,6 +86,8 @@ enum Hunt {
 
     static func longOutage(_ seed: UInt64) -> String? { MoveScenario.runWithLongOutage(seed: seed).violation }
 
+    static func stops(_ seed: UInt64) -> String? { StopScenario.run(seed: seed).violation }
+
     static func forwarding(_ seed: UInt64) -> String? { ForwardingScenario.run(seed: seed).violation }
 
     static func silentOwner(_ seed: UInt64) -> String? { ForwardingScenario.runWithSilentOwners(seed: seed).violation }

@@ -138,6 +138,7 @@ NIGHTLY = [
             "--scenario moves --seeds 5000 --first 5001",
             "--scenario forwarded-moves --seeds 2000",
             "--scenario forwarding --seeds 2000",
+            "--scenario stops --seeds 10000",
             "--scenario spread --seeds 1000",
             "--scenario needs --seeds 1000",
             "--scenario lone --seeds 1000",

@@ -39,7 +39,7 @@ final class ObedientProvider: VirtualIPProvider {
 
     /// Makes a change, runs a turn, and returns the move in progress.
     @discardableResult
-    private func turn(after change: (inout AddressOwnership) -> Void = { _ in }) -> PlannedMove.Purpose? {
+    private func turn(after change: (inout AddressOwnership) -> Void = { _ in }) -> Departure.Goal? {
         ownership.withState(change)
         _ = ownership.turn(conditions, controller)
         return ownership.withState { $0.move }
@@ -102,38 +102,37 @@ final class ObedientProvider: VirtualIPProvider {
         #expect(ownership.takeActions() == [.reportIneligible(peer)])
     }
 
-    @Test mutating func failedLoanMoveIsRepeatedOnceAfterAPause() {
-        let loanMove = recallLoan()
-        #expect(turn() == .loan(loanMove, isRetry: false))
-        ownership.withState { [now = conditions.now] in $0.record(.failed(loanMove, at: now)) }
+    @Test mutating func aLoanThatHasFailedLeavesTimeForOtherRequests() {
+        let (loanMove, end) = (recallLoan(), conditions.now + .milliseconds(250))
+        #expect(turn() == .loan(loanMove))
+        ownership.withState { $0.record(.postponedLoans(until: end)) }
         #expect(turn { $0.record(.ended) } == nil)
-        conditions.now = conditions.now + .milliseconds(250)
-        #expect(turn() == .loan(loanMove, isRetry: true))
-
-        conditions.loans[address]?.isRecalled = false
-        #expect(turn { $0.record(.ended) } == nil)
-        conditions.loans[address]?.isRecalled = true
-        #expect(turn() == .loan(loanMove, isRetry: false), "a new move has two attempts again")
+        #expect(ownership.turn(conditions, controller).deadline <= end)
+        conditions.now = end
+        #expect(turn() == .loan(loanMove))
     }
 
     @Test mutating func borrowedAddressLeavesOnlyAfterItsConnections() {
-        _ = recallLoan()
-        turn()
+        let loanMove = recallLoan()
+        #expect(turn() == .loan(loanMove))
         #expect(controller.held == [address])
         turn { $0.record(.released([address])) }
         #expect(controller.held.isEmpty)
     }
 
     @Test(arguments: [false, true]) mutating func stopWaitsForTheMoveInProgressButNotForEver(timesOut: Bool) {
-        let deadline = conditions.now + .seconds(1)
+        let settings = PlannedMove.Settings(
+            migratesConnections: true, moveTimeout: .seconds(1), drainTimeout: .seconds(1),
+            maxUnblockedWait: .seconds(1), convergenceTime: nil)
+        let deadline = conditions.now + .milliseconds(2500)
         turn { _ = $0.startTransfer(to: peer) }
-        ownership.withState { $0.requestStop(waitingUntil: deadline) }
+        ownership.withState { [now = conditions.now] in $0.requestStop(settings, mayAwaitVoters: true, at: now) }
         #expect(ownership.turn(conditions, controller).deadline <= deadline)
         if timesOut {
             conditions.now = deadline
             turn()
         } else {
-            #expect(turn { $0.record(.ended) } == .stop(votingFor: []))
+            if case .stop = turn(after: { $0.record(.ended) }) {} else { Issue.record("the stop does not start") }
             #expect(ownership.withState { !$0.isReadyToStop })
             #expect(turn { $0.record(.ended) } == nil)
         }

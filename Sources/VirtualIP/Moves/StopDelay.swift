@@ -7,7 +7,6 @@ package struct StopDelay: Sendable {
     private let node: NodeID
     private let voters: [NodeID]
     private let connected: [NodeID]
-    /// How long the stop of each peer has taken so far, or took before the peer left.
     private let stops: [NodeID: Nanoseconds]
 
     package init(of node: NodeID, voters: [NodeID], connected: [NodeID], stops: [NodeID: Nanoseconds]) {
@@ -16,6 +15,15 @@ package struct StopDelay: Sendable {
         self.connected = connected
         self.stops = stops
     }
+
+    init(_ cluster: AddressView) {
+        self.init(
+            of: cluster.raft.id, voters: Array(cluster.raft.membership.voters), connected: cluster.connectedPeers,
+            stops: cluster.stops)
+    }
+
+    /// With whole seconds, reports are rare, and a prompt stop delays nobody.
+    package static func rounded(_ duration: Nanoseconds) -> Nanoseconds { .seconds(UInt64(duration.seconds.rounded())) }
 
     /// Returns how long this node may wait for another voter to return, after waiting `drainTime` for its own clients.
     /// That is zero if the quorum does not need it, or if waiting cannot save the quorum.
@@ -29,6 +37,18 @@ package struct StopDelay: Sendable {
             !connected.contains(voter) || (stops[voter] != nil && voter < node)
         }
         if others.count - absent.count >= majority { return .zero }
-        return absent.compactMap { voter in stops[voter] }.reduce(drainTime, max)
+        return absent.compactMap { voter in stops[voter] }.reduce(Self.rounded(drainTime), max)
+    }
+}
+
+extension RaftCoreStatus {
+    /// With one or two voters, any stop ends the quorum, so there is none to protect.
+    package var survivesAStop: Bool { membership.voters.count > 2 }
+
+    /// The nodes that should lead only as a last resort while some are stopping.
+    package func leavingNodes(stopping: [NodeID], among successors: [NodeID], connected: [NodeID]) -> [NodeID] {
+        guard survivesAStop, !stopping.isEmpty else { return [] }
+        // A stopping node must not rank below one that is already down.
+        return stopping + successors.filter { voter in voter != id && !connected.contains(voter) }
     }
 }

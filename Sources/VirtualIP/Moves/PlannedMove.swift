@@ -1,16 +1,14 @@
 import Posix
 import Raft
 
-extension PlannedMove {
-    package enum Purpose: Equatable, Sendable {
-        /// Leadership and the leader's addresses go to this node, or to the most up-to-date voter.
-        case leadership(to: NodeID?)
-        case loan(LoanMove, isRetry: Bool)
-        /// The node stops announcing anycast addresses.
-        case withdrawal
-        /// The node gives up all addresses, and keeps running until another node holds those in `votingFor`.
-        case stop(votingFor: Set<IPAddress>)
-    }
+/// What `Departure` and its attempts exchange with their drivers, `VirtualIPMover` and the simulator.
+package enum PlannedMove {
+    /// The longest wait for connections while new ones are blocked. A client retransmits its SYN after a second.
+    package static let maxBlockTime: Nanoseconds = .milliseconds(500)
+    static let guardTimeout: Nanoseconds = .milliseconds(100)
+    /// How long a rollback waits for the confirmation without which its TLS connections are reset.
+    static let discardTimeout: Nanoseconds = .milliseconds(200)
+    static let handoverTimeout: Nanoseconds = .seconds(1)
 
     package struct Settings: Sendable {
         let migratesConnections: Bool
@@ -37,44 +35,36 @@ extension PlannedMove {
             self.convergenceTime = convergenceTime
         }
 
-        /// How long a stop waits for the move in progress.
-        package var maxWaitBeforeStop: Nanoseconds {
+        /// The time for all waits of a stop. By default, it is 10 s below the unit's `TimeoutStopSec`.
+        package var stopTimeout: Nanoseconds { .seconds(25) + drainTimeout }
+
+        /// The time in which any other move is expected to end. A stop waits for it that long.
+        var maxMoveTime: Nanoseconds {
             let handoverTime = maxBlockTime + handoverTimeout
             return drainTimeout + handoverTime + (convergenceTime.map { $0 + handoverTime } ?? .zero)
         }
     }
 
-    package enum Phase: CaseIterable, Sendable {
-        case starting, awaitingRequests, blockingNewConnections
-        // These phases prepare the forwarding of connections that stay on this node.
-        case announcingConnections, announcingLastConnections
-        // These phases migrate connections.
-        case awaitingRelease, blockingAllPackets, exporting, offering
-        // These roll a migration back.
-        case withdrawingOffer, unblockingOpenConnections, unblockingForDrain
-        // These drain connections, with and without the kernel gate.
-        case awaitingClose, awaitingNoConnections
-        // These hand the addresses over.
-        case transferringLeadership, changingLoan, returningLoans
-        // These withdraw anycast addresses.
-        case removingRoutes, awaitingConvergence
-        // These delay a stop.
-        case awaitingNextHolder, awaitingOwnedConnections, awaitingLastVote
-        case unblocking, ended
-    }
-
     package struct Conditions: Sendable {
         let now: Instant
         let cluster: AddressView
+        let settings: Settings
+        /// The connections that this node serves without their address.
+        let ownedConnections: Int
         let requestedLoanMove: LoanMove
         let releasing: Set<IPAddress>
         let losses: Int
         let anycast: AnycastMode
         let termStartedAt: Instant
 
-        package init(_ cluster: AddressView, _ ownership: AddressOwnership, at now: Instant) {
+        package init(
+            _ cluster: AddressView, _ ownership: AddressOwnership, _ settings: Settings, ownedConnections: Int,
+            at now: Instant
+        ) {
             self.now = now
             self.cluster = cluster
+            self.settings = settings
+            self.ownedConnections = ownedConnections
             requestedLoanMove = ownership.requestedLoanMove
             releasing = ownership.releasing
             losses = ownership.losses
@@ -97,11 +87,9 @@ extension PlannedMove {
         /// The workers have released every connection that the kernel knows, and clients have acknowledged all data.
         case connectionsReleased
         case connectionsClosed
-        /// This node serves no connection to an address that it does not hold.
-        case noneOwned
     }
 
-    package enum Event: Sendable {
+    package enum Event: Equatable, Sendable {
         case clientsReady
         /// The kernel cannot list the connections, so waiting for them is pointless.
         case clientsUnknown
@@ -115,7 +103,7 @@ extension PlannedMove {
     }
 
     /// The result of `Action.export`. A tunnel counts as one connection.
-    package struct Export: Sendable {
+    package struct Export: Equatable, Sendable {
         package var released = 0
         package var captured = 0
         /// The connections that could not be captured because their clients had closed them after the last response.
@@ -123,7 +111,6 @@ extension PlannedMove {
         package var sockets = 0
         /// The number of messages with tunnels and TLS sessions.
         package var chunks = 0
-        package var hasKeys = false
 
         package init() {}
 
@@ -142,7 +129,7 @@ extension PlannedMove {
         /// from before `overdueSince`, and at `idleDeadline` the idle connections that cannot migrate.
         case releaseConnections(overdueSince: Instant, idleDeadline: Instant)
         /// The workers release no more connections.
-        case endDeparture
+        case endRelease
         /// The workers continue the connections that they have released.
         case resumeReleased
         /// Freezes the released connections, and must be followed by `Event.exported`.
@@ -158,6 +145,7 @@ extension PlannedMove {
         case countLost(Int)
         case reportCutRequests(includingOpenConnections: Bool)
         case warn(Warning)
+        case reportWaitForVoter
     }
 
     /// What to do with the connections that `Action.export` has frozen.
@@ -179,7 +167,6 @@ extension PlannedMove {
         case offerTimedOut(NodeID)
         case announcementTimedOut(NodeID)
         case handoverTimedOut
-        case keysNotDiscarded(NodeID)
 
         package var description: String {
             switch self {
@@ -189,8 +176,6 @@ extension PlannedMove {
                 "node \(node) did not confirm the list of open connections in time; it or the link to it is down or overloaded"
             case .handoverTimedOut:
                 "the next holder did not take over in time; it, its disk or the link to it is down or overloaded"
-            case .keysNotDiscarded(let node):
-                "resetting open TLS connections, because node \(node) may still have their keys"
             }
         }
     }

@@ -37,7 +37,8 @@ package struct StopDelay: Sendable {
             !connected.contains(voter) || (stops[voter] != nil && voter < node)
         }
         if others.count - absent.count >= majority { return .zero }
-        return absent.compactMap { voter in stops[voter] }.reduce(Self.rounded(drainTime), max)
+        // A voter that is still draining goes down only later, so the two delays add up.
+        return Self.rounded(drainTime) + (absent.compactMap { voter in stops[voter] }.max() ?? .zero)
     }
 }
 

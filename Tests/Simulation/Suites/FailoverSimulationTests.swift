@@ -92,6 +92,9 @@ import VirtualIP
         #expect(totals["stops", default: 0] >= 8 && totals["connections migrated", default: 0] > 0, "\(totals)")
     }
 
+    /// With this seed, a node waits for one that has a lower ID and drains for longer.
+    @Test func overlappingDrainsKeepTheQuorum() { check(StopScenario.run(seed: 341), "seed 341") }
+
     @Test func noClientHangsAfterALongOutage() { _ = run(MoveScenario.runWithLongOutage, seeds: (5, 1)) }
 
     /// With this seed, a holder pauses while it announces its connections, and the next one rebuilds some of them.

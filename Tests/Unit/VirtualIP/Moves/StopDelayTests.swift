@@ -17,13 +17,13 @@ import VirtualIP
 
     @Test func aSpareVoterLeavesAtOnce() { #expect(limit(connected: [first, third]) == .zero) }
 
-    @Test func aNeededVoterMakesUpForTheLongerDrain() {
+    @Test func aNeededVoterMakesUpForBothDrains() {
         #expect(limit(connected: [first]) == .seconds(3))
-        #expect(limit(connected: [first], stops: [third: .seconds(10)]) == .seconds(10))
+        #expect(limit(connected: [first], stops: [third: .seconds(10)]) == .seconds(13))
     }
 
     @Test func stoppingNodesDoNotWaitForEachOther() {
-        #expect(limit(connected: [first, third], stops: [first: .seconds(5)]) == .seconds(5))
+        #expect(limit(connected: [first, third], stops: [first: .seconds(5)]) == .seconds(8))
         #expect(limit(connected: [first, third], stops: [third: .seconds(5)]) == .zero)
     }
 

@@ -69,7 +69,7 @@ struct NodeStop {
     }
 
     private func reportProgress() {
-        let elapsed: Nanoseconds = StopDelay.rounded(Instant.now() - startedAt)
+        let elapsed: Nanoseconds = (Instant.now() - startedAt).asStopTime
         guard context.dataPlane.vitals.current.stoppingFor != elapsed else { return }
         context.dataPlane.vitals.update { report in report.stoppingFor = elapsed }
         context.events.post(.perform {})

@@ -30,7 +30,8 @@ extension Departure {
     }
 
     /// - Parameter attempt: The attempt that has moved the addresses, if any.
-    mutating func beginStay(after attempt: MoveAttempt?, _ conditions: Conditions) -> [Action] {
+    mutating func finish(after attempt: MoveAttempt? = nil, _ conditions: Conditions) -> [Action] {
+        guard stop != nil else { return pause(before: nil, conditions) }
         guard let attempt, case .leadership = attempt.handover, conditions.cluster.fence == .kernel else {
             return advance(past: nil, conditions)
         }
@@ -80,8 +81,7 @@ extension Departure {
                 holdsNothing && !cluster.connectedPeers.isEmpty
                 && !cluster.areHeld(stop.votingFor, by: cluster.connectedPeers)
             return isNeeded ? Self.lastVoteTimeout : .zero
-        case .otherVoter:
-            return stop.mayAwaitVoters ? StopDelay(cluster).limit(afterDraining: since - stop.since) : .zero
+        case .otherVoter: return stop.mayAwaitVoters ? cluster.stopDelay(afterDraining: since - stop.since) : .zero
         }
     }
 }

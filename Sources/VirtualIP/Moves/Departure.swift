@@ -33,9 +33,6 @@ package struct Departure: Sendable {
     static let maxAttempts: UInt64 = 4
     /// After an interruption, a new leader gets this long to claim its addresses and update its loans.
     static let restartDelay: Nanoseconds = .milliseconds(100)
-    private static let lastAnnouncementTimeout: Nanoseconds = .milliseconds(300)
-    /// Each attempt waits this much longer, up to almost the second for which the gate blocks new connections.
-    private static let lastAnnouncementIncrement: Nanoseconds = .milliseconds(200)
     /// Workers and the kernel signal nothing, so a wait for them is checked at this interval.
     private static let pollInterval: Nanoseconds = .milliseconds(1)
 
@@ -61,10 +58,7 @@ package struct Departure: Sendable {
     }
 
     package var hasEnded: Bool { if case .ended = state { true } else { false } }
-
     package var attempt: MoveAttempt? { if case .moving(let attempt) = state { attempt } else { nil } }
-
-    package var awaitedClients: PlannedMove.ClientState? { attempt?.awaitedClients }
 
     /// The time at which `turn` is due, unless an event arrives or the conditions change before.
     package func nextTurn(after now: Instant) -> Instant {
@@ -112,29 +106,23 @@ package struct Departure: Sendable {
     private mutating func begin(_ method: Method, _ conditions: Conditions) -> [Action] {
         guard let handover = nextHandover(conditions) else { return finish(conditions) }
         // A borrower keeps its addresses until a leader may claim them, because nobody would serve them meanwhile.
-        if stop != nil, conditions.now < conditions.loansReclaimableAt {
-            return pause(
-                before: method, for: conditions.loansReclaimableAt - conditions.now + Self.restartDelay, conditions)
-        }
+        let unclaimable: Nanoseconds = stop == nil ? .zero : conditions.loansReclaimableAt - conditions.now
+        if unclaimable > .zero { return pause(before: method, for: unclaimable + Self.restartDelay, conditions) }
         let first: MoveAttempt.State = firstStep(of: handover, by: method, conditions)
         // A next holder that has just failed is no reason to end this node's connections.
-        if isLoan, case .draining = first, attempts == 0, canKeepConnections(conditions) {
+        if isLoan, case .draining = first, attempts == 0, conditions.canKeepConnections {
             attempts += 1
             return pause(before: method, for: retryDelay, conditions)
         }
-        let timeout: Nanoseconds =
-            stop != nil || conditions.cluster.isDrained
-            ? conditions.settings.drainTimeout : conditions.settings.moveTimeout
+        let isMaintenance: Bool = stop != nil || conditions.cluster.isDrained
+        let timeout: Nanoseconds = isMaintenance ? conditions.settings.drainTimeout : conditions.settings.moveTimeout
         let wait: Range<Instant> = requestWait ?? conditions.now..<conditions.now + timeout
-        var attempt: MoveAttempt = MoveAttempt(id: id &+ 1, handover, in: first, requestWait: wait, conditions)
+        var attempt: MoveAttempt = MoveAttempt(
+            id: id &+ 1, after: attempts, handover, in: first, requestWait: wait, conditions)
         let actions: [Action] = attempt.start(conditions)
         if attempt.awaitedClients == .requestsFinished { requestWait = wait }
         (state, id, addresses) = (.moving(attempt), attempt.id, attempt.addresses)
         return actions
-    }
-
-    private func canKeepConnections(_ conditions: Conditions) -> Bool {
-        conditions.settings.migratesConnections && conditions.cluster.fence == .kernel
     }
 
     private func firstStep(of handover: AddressHandover, by method: Method, _ conditions: Conditions)
@@ -142,7 +130,7 @@ package struct Departure: Sendable {
     {
         let cluster: AddressView = conditions.cluster
         if handover == .withdrawal { return .withdrawing(.awaitingRequests) }
-        guard method != .draining, canKeepConnections(conditions), !handover.addresses(in: cluster).isEmpty,
+        guard method != .draining, conditions.canKeepConnections, !handover.addresses(in: cluster).isEmpty,
             let recipient = handover.recipient(in: cluster)
         else { return .draining(.awaitingRequests) }
         let isConnected: Bool = cluster.connectedPeers.contains(recipient)
@@ -150,9 +138,7 @@ package struct Departure: Sendable {
         if method == .forwarding, conditions.settings.forwardsConnections, !hasOffered, isConnected || isTransfer,
             stop == nil || conditions.now + maxOwnerWait(conditions) < deadline
         {
-            let timeout: Nanoseconds =
-                Self.lastAnnouncementTimeout + Self.lastAnnouncementIncrement * min(attempts, Self.maxAttempts - 1)
-            return .forwarding(.announcing(lastStepTimeout: timeout), to: recipient)
+            return .forwarding(.announcing, to: recipient)
         }
         return isConnected ? .migrating(.awaitingRequests, to: recipient) : .draining(.awaitingRequests)
     }
@@ -167,9 +153,7 @@ package struct Departure: Sendable {
         if case .migrating = attempt.state, !attempt.isInterruptible { hasOffered = true }
         if outcome != .interrupted { attempts += 1 }
         switch outcome {
-        case .moved where attempt.handover == .withdrawal:
-            state = .starting
-            return []
+        case .moved where attempt.handover == .withdrawal && stop != nil: return pause(before: .forwarding, conditions)
         case .moved: return finish(after: attempt, conditions)
         case .interrupted:
             guard conditions.now < deadline else { return giveUp(conditions) }
@@ -206,10 +190,6 @@ package struct Departure: Sendable {
         return report + finish(conditions)
     }
 
-    private mutating func finish(after attempt: MoveAttempt? = nil, _ conditions: Conditions) -> [Action] {
-        stop == nil ? pause(before: nil, conditions) : beginStay(after: attempt, conditions)
-    }
-
     mutating func end() -> [Action] {
         state = .ended
         return [.report(.ended)]
@@ -234,7 +214,8 @@ package struct Departure: Sendable {
         let (now, cluster): (Instant, AddressView) = (conditions.now, conditions.cluster)
         let isUnblocked: Bool = cluster.ingressBlock == .nothing || now >= pause.lowerBound + PlannedMove.guardTimeout
         let awaitsReturn: Bool =
-            method != nil && !addresses.isEmpty && addresses.isDisjoint(with: cluster.heldAddresses)
+            method != nil && conditions.anycast == .off && !addresses.isEmpty
+            && addresses.isDisjoint(with: cluster.heldAddresses)
             && cluster.mayRegain(addresses)
             && now < max(pause.lowerBound + PlannedMove.handoverTimeout, requestWait?.upperBound ?? .zero)
         return now >= pause.upperBound && isUnblocked && !awaitsReturn

@@ -26,8 +26,7 @@ package struct FinalDrain: Sendable {
         if now >= hurriedEnd { return true }
         if !isIdle { lastBusy = now }
         let drainTime: Nanoseconds = lastBusy - startedAt
-        return isIdle
-            && (drainTime < Self.outageTolerance
-                || now >= lastBusy + StopDelay(cluster).limit(afterDraining: drainTime))
+        let delay: Nanoseconds = drainTime < Self.outageTolerance ? .zero : cluster.stopDelay(afterDraining: drainTime)
+        return isIdle && now >= lastBusy + delay
     }
 }

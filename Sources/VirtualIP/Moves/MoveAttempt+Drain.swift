@@ -1,5 +1,4 @@
 import Posix
-import Raft
 
 /// The connections close after their responses, because they can neither stay nor migrate.
 extension MoveAttempt {

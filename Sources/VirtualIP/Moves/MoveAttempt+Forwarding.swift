@@ -4,34 +4,27 @@ import Raft
 /// The connections stay on this node, and the next holder forwards their packets (`ConnectionForwarding`).
 extension MoveAttempt {
     package enum ForwardingStep: Equatable, Sendable {
-        case announcing(lastStepTimeout: Nanoseconds)
-        case blockingNewConnections(lastStepTimeout: Nanoseconds)
-        case announcingLastConnections
-        case handingOver
+        case announcing, blockingNewConnections, announcingLastConnections, handingOver
     }
 
     /// This allows for a probe that times out, and for the longest list of connections. No client waits meanwhile.
-    private static let announcementTimeout: Nanoseconds = .seconds(3)
+    static let announcementTimeout: Nanoseconds = .seconds(3)
 
-    mutating func announce(to recipient: NodeID, _ conditions: Conditions) -> [Action] {
-        enter(
-            state, until: conditions.now + Self.announcementTimeout,
-            .forwarding(.announce(move: id, addresses, to: recipient)))
-    }
+    /// Each attempt waits longer, up to almost the second for which the gate blocks new connections.
+    private var lastStepTimeout: Nanoseconds { .milliseconds(min(300 + 200 * earlierAttempts, 900)) }
 
     mutating func forward(_ step: ForwardingStep, to recipient: NodeID, _ event: Event?, _ conditions: Conditions)
         -> [Action]?
     {
         let isConfirmed: Bool = event == .forwarding(move: id, isReady: true)
         switch step {
-        case .announcing(let timeout):
+        case .announcing:
             guard isConfirmed else { return endIfUnconfirmed(by: recipient, isLastStep: false, event, conditions) }
-            let next: ForwardingStep = .blockingNewConnections(lastStepTimeout: timeout)
-            return block(.newConnections, in: .forwarding(next, to: recipient), conditions)
-        case .blockingNewConnections(let timeout):
+            return block(.newConnections, in: .forwarding(.blockingNewConnections, to: recipient), conditions)
+        case .blockingNewConnections:
             guard conditions.cluster.ingressBlock == .newConnections || isDue(conditions) else { return nil }
             return enter(
-                .forwarding(.announcingLastConnections, to: recipient), until: conditions.now + timeout,
+                .forwarding(.announcingLastConnections, to: recipient), until: conditions.now + lastStepTimeout,
                 .forwarding(.complete(move: id)))
         case .announcingLastConnections:
             guard isConfirmed else { return endIfUnconfirmed(by: recipient, isLastStep: true, event, conditions) }

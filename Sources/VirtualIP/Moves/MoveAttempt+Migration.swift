@@ -7,8 +7,8 @@ extension MoveAttempt {
     package enum MigrationStep: Equatable, Sendable {
         case awaitingRequests, blockingNewConnections, awaitingRelease
         /// The workers may not have released every connection in time.
-        case blockingAllPackets(hasOpenConnections: Bool), exporting(hasOpenConnections: Bool)
-        case offering, handingOver
+        case blockingAllPackets(hasOpenConnections: Bool)
+        case exporting, offering, handingOver
         /// These steps roll the migration back, and it then ends with the outcome.
         case withdrawingOffer(Outcome), unblockingOpenConnections(OfferState, Outcome)
     }
@@ -37,17 +37,17 @@ extension MoveAttempt {
                 .everything, in: next(.blockingAllPackets(hasOpenConnections: event != .clientsReady)), conditions)
         case .blockingAllPackets(let hasOpen) where blocked == .everything:
             return enter(
-                next(.exporting(hasOpenConnections: hasOpen)), until: .distantFuture,
-                .export(resetsOpenConnections: hasOpen))
+                next(.exporting), until: .distantFuture, .export(resetsOpenConnections: hasOpen),
+                .reportCutRequests(includingOpenConnections: hasOpen))
         case .blockingAllPackets:
             return isDue
                 ? [.resumeReleased, .endRelease] + end(.notMigrated(isRecipientAlive: false), conditions) : nil
-        case .exporting(let hasOpen):
+        case .exporting:
             guard case .exported(let export) = event else { return nil }
             return enter(
                 next(.offering), until: conditions.now + export.offerTimeout,
-                .countLost(export.released - export.captured - export.closedByClients),
-                .reportCutRequests(includingOpenConnections: hasOpen), .exported(.offer(to: recipient)))
+                .countLost(export.released - export.captured - export.closedByClients), .exported(.offer(to: recipient))
+            )
         case .offering where event == .acknowledged(move: id, by: recipient):
             return [.exported(.retainRecords(at: recipient))] + commit(to: recipient, conditions)
         case .offering:

@@ -35,9 +35,9 @@ package struct MoveAttempt: Sendable {
     /// The part of `maxBlockTime` in which a connection that cannot migrate may still start its last request.
     private static let maxBlockedIdleTime: Nanoseconds = .milliseconds(400)
 
-    /// The random number by which both nodes identify an announcement or an offer, so that a late answer to an earlier
-    /// attempt does not count.
+    /// Both nodes identify an announcement or an offer by this, so that a late answer to an earlier one does not count.
     let id: UInt64
+    let earlierAttempts: UInt64
     let handover: AddressHandover
     let addresses: Set<IPAddress>
     /// The time in which requests in flight may finish. It may have begun in an earlier attempt.
@@ -51,17 +51,21 @@ package struct MoveAttempt: Sendable {
     private(set) var deadline: Instant = .zero
 
     init(
-        id: UInt64, _ handover: AddressHandover, in state: State, requestWait: Range<Instant>, _ conditions: Conditions
+        id: UInt64, after earlierAttempts: UInt64, _ handover: AddressHandover, in state: State,
+        requestWait: Range<Instant>, _ conditions: Conditions
     ) {
         (self.id, self.handover, self.state, self.requestWait) = (id, handover, state, requestWait)
-        addresses = handover.addresses(in: conditions.cluster)
+        (self.earlierAttempts, addresses) = (earlierAttempts, handover.addresses(in: conditions.cluster))
         (roundStartedAt, leader, losses) = (conditions.now, conditions.cluster.raft.leader, conditions.losses)
     }
 
     /// Returns the actions of the first step.
     mutating func start(_ conditions: Conditions) -> [Action] {
         switch state {
-        case .forwarding(_, let recipient): announce(to: recipient, conditions)
+        case .forwarding(_, let node):
+            enter(
+                state, until: conditions.now + Self.announcementTimeout,
+                .forwarding(.announce(move: id, addresses, to: node)))
         case .draining where addresses.isEmpty: handOver(in: .draining(.handingOver), conditions)
         case .migrating, .draining, .withdrawing, .ended: startRoundOfRequests(conditions)
         }
@@ -88,7 +92,7 @@ package struct MoveAttempt: Sendable {
     }
 
     /// The state of the clients that the driver must watch for, and report with `Event.clientsReady`.
-    var awaitedClients: PlannedMove.ClientState? {
+    package var awaitedClients: PlannedMove.ClientState? {
         switch state {
         case .migrating(.awaitingRequests, _), .draining(.awaitingRequests), .withdrawing(.awaitingRequests):
             .requestsFinished

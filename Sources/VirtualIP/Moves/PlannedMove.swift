@@ -24,8 +24,7 @@ package enum PlannedMove {
 
         package init(
             migratesConnections: Bool, forwardsConnections: Bool = false, moveTimeout: Nanoseconds,
-            drainTimeout: Nanoseconds,
-            maxUnblockedWait: Nanoseconds, convergenceTime: Nanoseconds?
+            drainTimeout: Nanoseconds, maxUnblockedWait: Nanoseconds, convergenceTime: Nanoseconds?
         ) {
             self.migratesConnections = migratesConnections
             self.forwardsConnections = forwardsConnections
@@ -55,30 +54,10 @@ package enum PlannedMove {
         let releasing: Set<IPAddress>
         let losses: Int
         let anycast: AnycastMode
-        let termStartedAt: Instant
-
-        package init(
-            _ cluster: AddressView, _ ownership: AddressOwnership, _ settings: Settings, ownedConnections: Int,
-            at now: Instant
-        ) {
-            self.now = now
-            self.cluster = cluster
-            self.settings = settings
-            self.ownedConnections = ownedConnections
-            requestedLoanMove = ownership.requestedLoanMove
-            releasing = ownership.releasing
-            losses = ownership.losses
-            anycast = ownership.anycast
-            termStartedAt = ownership.currentTerm.since
-        }
-
         /// A new leader claims no address that may have a long grant from an earlier term, even after its return.
-        var loansReclaimableAt: Instant {
-            let hasLongLoan: Bool = cluster.heldAddresses.contains { address in
-                cluster.loans.all[address]?.allowsLongGrants == true
-            }
-            return hasLongLoan ? termStartedAt + cluster.raft.lending.maxLongGrantDuration : .zero
-        }
+        let loansReclaimableAt: Instant
+
+        var canKeepConnections: Bool { settings.migratesConnections && cluster.fence == .kernel }
     }
 
     package enum ClientState: Sendable {

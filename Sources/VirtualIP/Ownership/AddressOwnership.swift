@@ -29,10 +29,10 @@ package struct AddressOwnership: Sendable {
     private var share = VirtualIPsToHold.all
     private var held: [IPAddress] = []
     /// The number of turns in which an address has left this machine.
-    private(set) var losses = 0
+    private var losses = 0
     private var reportedLosses: Int = 0
     /// The leader's term, and when this node first heard of that leader.
-    private(set) var currentTerm: (term: Term?, since: Instant) = (nil, .zero)
+    private var currentTerm: (term: Term?, since: Instant) = (nil, .zero)
     private var needsLease = true
     private var claimDeadline = Instant.zero
     private var holdBackoffEnd = Instant.zero
@@ -45,12 +45,12 @@ package struct AddressOwnership: Sendable {
     /// A leadership transfer from the log, with the term of its entry.
     private var requestedTransfer: (target: NodeID?, term: Term)?
     /// The addresses that the spreader wants to lend or return.
-    private(set) var requestedLoanMove = LoanMove()
+    private var requestedLoanMove = LoanMove()
     private var loansPostponedUntil: Instant = .zero
     /// The addresses whose connections have left, so that the spreader may let them go.
     private var released: Set<IPAddress> = []
     /// The released addresses that have not been off this machine yet. Even a brief absence counts.
-    private(set) var releasing: Set<IPAddress> = []
+    private var releasing: Set<IPAddress> = []
 
     private var isReserved = false
     /// Whether an upgrade is about to suspend consensus, which the leases must outlast.
@@ -211,6 +211,17 @@ package struct AddressOwnership: Sendable {
     package var isReadyToStop: Bool { if case .ready = stop { true } else { false } }
 
     private var stopDeadline: Instant { if case .waiting(_, let deadline) = stop { deadline } else { .distantFuture } }
+
+    package func moveConditions(_ cluster: AddressView, _ settings: PlannedMove.Settings, owned: Int, at now: Instant)
+        -> PlannedMove.Conditions
+    {
+        let hasLongLoan: Bool = cluster.heldAddresses.contains { cluster.loans.all[$0]?.allowsLongGrants == true }
+        return PlannedMove.Conditions(
+            now: now, cluster: cluster, settings: settings, ownedConnections: owned,
+            requestedLoanMove: requestedLoanMove,
+            releasing: releasing, losses: losses, anycast: anycast,
+            loansReclaimableAt: hasLongLoan ? currentTerm.since + cluster.raft.lending.maxLongGrantDuration : .zero)
+    }
 
     /// Records a leadership transfer that was applied from the log. Its sender does not repeat it, so it waits until
     /// the node is free.

@@ -31,6 +31,6 @@ let stopMutants = [
         mutated: "!MUTANT && stop.mayAwaitVoters ?", firstSeed: 239),
     Mutant(
         name: "a long drain ends although the quorum needs the node", source: "cd54136d", file: "FinalDrain.swift",
-        original: "(drainTime < Self.outageTolerance",
-        mutated: "(MUTANT || drainTime < Self.outageTolerance"),
+        original: "= drainTime < Self.outageTolerance",
+        mutated: "= MUTANT || drainTime < Self.outageTolerance"),
 ]

@@ -118,19 +118,15 @@ final class VirtualIPMover: Sendable {
     private func turn(_ run: inout Run) {
         let event: PlannedMove.Event? =
             run.events.isEmpty
-            ? run.move.awaitedClients.flatMap { check($0, of: run.departing) } : run.events.removeFirst()
-        if let conditions = currentConditions(), let actions = run.move.turn(event, conditions) {
+            ? run.move.attempt?.awaitedClients.flatMap { check($0, of: run.departing) } : run.events.removeFirst()
+        let owned: Int = connections?.ownedConnections ?? 0
+        if let cluster = view.current?.addressView,
+            let actions = run.move.turn(
+                event, ownership.withState { $0.moveConditions(cluster, settings, owned: owned, at: .now()) })
+        {
             for action in actions { perform(action, &run) }
         } else if run.events.isEmpty {
             for message in wait(until: run.move.nextTurn(after: .now())) { handle(message, &run) }
-        }
-    }
-
-    private func currentConditions() -> PlannedMove.Conditions? {
-        guard let cluster = view.current?.addressView else { return nil }
-        let owned: Int = connections?.ownedConnections ?? 0
-        return ownership.withState {
-            PlannedMove.Conditions(cluster, $0, settings, ownedConnections: owned, at: .now())
         }
     }
 

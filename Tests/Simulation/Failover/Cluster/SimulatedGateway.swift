@@ -193,7 +193,7 @@ final class SimulatedGateway {
     }
 
     private func sendReport() {
-        let stoppingFor = stoppingSince.map { StopDelay.rounded(machine.now - $0) }
+        let stoppingFor = stoppingSince.map { (machine.now - $0).asStopTime }
         cluster.network.broadcastBulk(from: machine) { [id = machine.id, held] peer in
             (peer.reports[id], peer.stops[id]) = ((held, peer.machine.now), stoppingFor)
             peer.turn()

@@ -52,11 +52,11 @@ final class SimulatedMover {
             return perform([])
         }
         guard let view = gateway.view, move != nil else { return inbox = [] }
-        let areClientsReady = inbox.isEmpty && move?.awaitedClients.map(areClients) == true
+        let areClientsReady = inbox.isEmpty && move?.attempt?.awaitedClients.map(areClients) == true
         let event = areClientsReady ? .clientsReady : inbox.isEmpty ? nil : inbox.removeFirst()
         let owned = gateway.forwarder?.forwarding.status.ownedConnections ?? 0
         let conditions = gateway.ownership.withState {
-            PlannedMove.Conditions(view, $0, settings, ownedConnections: owned, at: machine.now)
+            $0.moveConditions(view, settings, owned: owned, at: machine.now)
         }
         guard let actions = move?.turn(event, conditions) else {
             if !inbox.isEmpty { return turn() }

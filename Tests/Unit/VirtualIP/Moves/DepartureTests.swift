@@ -58,8 +58,7 @@ private let stay: [PlannedMove.Action] = [.report(.stoppedBorrowing), .forwardin
         let view = AddressView(
             raft: raft, loans: loans, isDrained: false, connectedPeers: connected, heldAddresses: held,
             isAnycast: false, ingressBlock: block, fence: .kernel, reports: [:])
-        let conditions = PlannedMove.Conditions(
-            view, ownership.withState { $0 }, settings, ownedConnections: ownedConnections, at: now)
+        let conditions = ownership.withState { $0 }.moveConditions(view, settings, owned: ownedConnections, at: now)
         let actions = move.turn(event, conditions)
         for case .blockIngress(let level, _) in actions ?? [] { block = level }
         return actions?.filter { $0 != .stopRoutedForwarding }
@@ -321,12 +320,10 @@ private let stay: [PlannedMove.Action] = [.report(.stoppedBorrowing), .forwardin
         if lapses { held = [] }
         #expect(turn(after: .clientsReady) == [.blockIngress(.everything, [address])])
         held = [address]
-        #expect(turn() == [.export(resetsOpenConnections: false)])
+        #expect(turn() == [.export(resetsOpenConnections: false), .reportCutRequests(includingOpenConnections: false)])
         var export = PlannedMove.Export()
         (export.released, export.captured, export.closedByClients) = (6, 3, 2)
-        #expect(
-            turn(after: .exported(export))
-                == [.countLost(1), .reportCutRequests(includingOpenConnections: false), .exported(.offer(to: peer))])
+        #expect(turn(after: .exported(export)) == [.countLost(1), .exported(.offer(to: peer))])
     }
 
     @Test mutating func connectionsMigrateBeforeLeadershipMoves() {

@@ -11,8 +11,12 @@ import VirtualIP
 
     private func limit(voters: [NodeID]? = nil, connected: [NodeID], stops: [NodeID: Nanoseconds] = [:]) -> Nanoseconds
     {
-        StopDelay(of: second, voters: voters ?? [first, second, third], connected: connected, stops: stops)
-            .limit(afterDraining: .seconds(3))
+        let recovered = RecoveredRaftState(initialMembership: Membership(voters: voters ?? [first, second, third]))
+        let raft = Raft(RaftSettings(id: second, timing: .lan, seed: 1), recovered: recovered, at: .zero).status
+        return AddressView(
+            raft: raft, loans: VirtualIPLoanTable(), isDrained: false, connectedPeers: connected, heldAddresses: [],
+            isAnycast: false, ingressBlock: .nothing, fence: .kernel, reports: [:], stops: stops
+        ).stopDelay(afterDraining: .seconds(3))
     }
 
     @Test func aSpareVoterLeavesAtOnce() { #expect(limit(connected: [first, third]) == .zero) }

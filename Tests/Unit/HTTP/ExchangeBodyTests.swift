@@ -35,7 +35,7 @@ import Testing
 
     @Test func forwards100Continue() {
         var exchange = Exchange.awaiting(.post(.length(5)).expectingContinue)
-        #expect(exchange.handle(.response(.status(100, .none))) == .forwardInterim)
+        #expect(exchange.handle(.response(.status(100, .none))) == [.forwardInterim, .readRequestBody])
         #expect(exchange.handle(.requestBody) == .forwardRequestBody)
         #expect(exchange.handle(.requestEnd) == .forwardRequestBody)
         #expect(exchange.handle(.response(.ok(.length(0)))) == .forwardResponse)

@@ -55,14 +55,15 @@ struct SimulatedHTTP1Connection {
         let actions = exchange.handle(event)
         if actions.contains(.startTunnel) {
             response = session.startTunnel()
-        } else if actions.contains(.forwardResponse), case .response(let traits) = event {
-            response = session.forward(traits.framing, to: exchange.request, isRequestRead: exchange.requestEnded)
+        } else if actions.contains(.forwardResponse), case .response(let traits, _) = event {
+            response = session.forward(traits.framing, in: &exchange)
         }
         if actions.contains(.respond) {
-            response = session.respondLocally(
-                isRequestRead: exchange.requestEnded, hasInterim: exchange.interimResponses > 0)
+            response = session.respondLocally(in: exchange)
         }
-        if !actions.isDisjoint(with: .terminalActions) { next = session.disposition(after: actions, response.framing) }
+        if !actions.isDisjoint(with: .terminalActions) {
+            next = session.endRequest(with: actions, response.framing, isRead: exchange.requestEnded)
+        }
         return actions
     }
 }

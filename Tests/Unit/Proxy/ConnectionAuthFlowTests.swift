@@ -209,7 +209,8 @@ import VirtualIP
         let closes = (0..<2).map { _ in
             session.startRequest(request)
             session.continueHandshake()
-            return session.forward(.none, to: request, isRequestRead: true).announcesClose
+            var exchange = Exchange(request)
+            return session.forward(.none, in: &exchange).announcesClose
         }
         #expect(closes == [false, true])
     }

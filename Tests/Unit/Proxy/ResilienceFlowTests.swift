@@ -297,6 +297,22 @@ import Testing
         #expect(try client.get().status == 202)
     }
 
+    /// The backend's FIN ends these responses, after their heads have promised keep-alive.
+    @Test(arguments: ["\r\nok", "Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n"])
+    func aClientKeepsItsConnectionIfAnEarlySuccessEndsByAClose(rest: String) throws {
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readBytes(through: "\r\n\r\n")
+            try socket.send("HTTP/1.1 202 Accepted\r\n\(rest)")
+        }
+        let gateway = try TestGateway([backend.address])
+        let client = try gateway.connect()
+        try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: 4\r\n\r\n")
+        let response = try client.readMessage()
+        #expect(response.text == "ok" && response["Connection"] == nil)
+        try client.send("body")
+        #expect(try client.get().status == 202)
+    }
+
     @Test func anAcceptedUploadOutlivesItsClient() throws {
         let size = 20 << 20
         let backend = try TestBackend { socket, backend in

@@ -21,6 +21,8 @@ public struct Exchange: Sendable {
         case awaitingResponse
         /// The response head has been sent to the client, and the body is being forwarded.
         case responding
+        /// The client has been sent the whole response, which nothing that happens to the upload can fail any more.
+        case responded
         /// The protocol was switched, and bytes are relayed in both directions.
         case tunnel
         /// The backend has been released, and the buffered rest of its response is being sent to the client.
@@ -28,11 +30,14 @@ public struct Exchange: Sendable {
         case finished
     }
 
-    public var phase = Phase.connecting
+    /// What the backend does with its connection after the response.
+    private enum BackendIntent { case staysOpen, closes, readsUpload }
+
+    public private(set) var phase = Phase.connecting
     /// The request's method, version and framing, or those of a plain GET if its head could not be parsed.
     public let request: RequestTraits
-    /// True once the whole request has been read from the client. This is always true in a tunnel.
-    public private(set) var requestEnded: Bool
+    public private(set) var upload: Upload
+    private var input: Upload.Input
     /// True while all request bytes sent so far are still buffered, so that the request can be sent again.
     private var isReplayable = true
     /// True once any byte of a response has arrived. It is never true while connecting, and always true once the client
@@ -42,10 +47,8 @@ public struct Exchange: Sendable {
     /// The number of retries after attempts that a backend may have seen, at most `maxResends`.
     private var resends: UInt8 = 0
     public private(set) var interimResponses: UInt8 = 0
-    private var isBackendPersistent = false
+    private var backendIntent: BackendIntent = .closes
     private var responseFraming = BodyFraming.none
-    /// True once the client has been sent the whole response, and only the request's body is still being forwarded.
-    public private(set) var isFinishingUpload: Bool = false
     /// True once the client has half-closed its connection and will send nothing more.
     public private(set) var clientEnded = false
     /// True once the backend has sent a FIN. It is tracked only for tunnels.
@@ -65,23 +68,28 @@ public struct Exchange: Sendable {
     /// Starts an exchange in the `connecting` phase, for a request that still needs a backend.
     public init(_ request: RequestTraits) {
         self.request = request
-        requestEnded = request.framing.isEmpty
+        upload = request.framing.isEmpty ? .none : .sending(defersResponse: false)
+        input = request.framing.isEmpty ? .ended : request.expectsContinue ? .withheld : .arriving
     }
 
     /// An exchange for a request whose head is malformed or never arrived, and which therefore needs a local error
     /// response.
     public static var forUnparsedHead: Exchange {
         var exchange = Exchange(RequestTraits())
-        exchange.requestEnded = false
+        exchange.input = .arriving
         return exchange
     }
 
+    /// True once the whole request has been read from the client. This is always true in a tunnel.
+    public var requestEnded: Bool { input == .ended }
+    /// Whether the client withholds the body until it gets 100 Continue. The backend's timeout applies meanwhile.
+    public var awaitsContinue: Bool { input == .withheld }
     public var isTunnel: Bool { phase == .tunnel }
     public var isFinished: Bool { phase == .finished }
     /// Whether the exchange has succeeded with a backend that closes the connection after it.
     public var isBackendClosing: Bool {
-        (isFinished || phase == .flushing) && failure == nil && tunnelEnd == nil && requestEnded && !isBackendPersistent
-            && !isFinishingUpload
+        (isFinished || phase == .flushing) && failure == nil && tunnelEnd == nil && requestEnded
+            && backendIntent == .closes
     }
 
     /// True if a retry is still possible: the request is replayable, the resend limit is not reached, and the client
@@ -102,6 +110,7 @@ public struct Exchange: Sendable {
         case .connecting: whenConnecting(event)
         case .awaitingResponse: whenAwaitingResponse(event)
         case .responding: whenResponding(event)
+        case .responded: whenResponded(event)
         case .tunnel: whenTunnel(event)
         case .flushing: whenFlushing(event)
         case .finished: whenFinished(event)
@@ -119,7 +128,7 @@ public struct Exchange: Sendable {
             .flushing where !hasResponseStarted:
             return "responding without a response"
         case .tunnel: return requestEnded ? nil : "tunnel before the end of the request"
-        case .connecting, .awaitingResponse, .responding, .flushing:
+        case .connecting, .awaitingResponse, .responding, .responded, .flushing:
             return backendEnded ? "half-closed outside a tunnel" : nil
         case .finished: return nil
         }
@@ -157,32 +166,18 @@ public struct Exchange: Sendable {
             return []
         case .unavailable:
             return fail(isRetried ? localResponse : .noBackend)
-        case .requestBody:
-            return []
-        case .requestEnd:
-            requestEnded = true
-            return []
-        case .invalidRequest, .replayBufferDropped, .clientEOF, .clientLost, .timeout(.request), .timeout(.clientWrite),
-            .timeout(.total):
-            return handleBeforeResponse(event)
-        case .responseStarted, .response, .invalidResponse, .retry, .declinedByBackend, .responseBody, .responseEnd,
-            .timeout:
-            preconditionFailure("\(event) while connecting")
+        default:
+            return handleRequestEvent(event)
         }
     }
 
     private mutating func whenAwaitingResponse(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
-        case .requestBody:
-            return .forwardRequestBody
-        case .requestEnd:
-            requestEnded = true
-            return .forwardRequestBody
         case .responseStarted:
             hasResponseStarted = true
             return []
-        case .response(let traits):
-            return handleResponseHead(traits)
+        case .response(let traits, let progress):
+            return handleResponseHead(traits, progress)
         case .invalidResponse(let httpError):
             return fail(.malformedResponse(httpError))
         case .backendEOF(let delivery):
@@ -198,39 +193,8 @@ public struct Exchange: Sendable {
             return fail(response)
         case .timeout(.responseHead):
             return fail(.responseTimeout)
-        case .invalidRequest, .replayBufferDropped, .clientEOF, .clientLost, .timeout(.request), .timeout(.clientWrite),
-            .timeout(.total):
-            return handleBeforeResponse(event)
-        case .unroutable, .servedFromCache, .unavailable, .connected, .connectFailed, .responseBody, .responseEnd,
-            .timeout:
-            preconditionFailure("\(event) while awaiting a response")
-        }
-    }
-
-    /// Handles events that do not come from the backend, such as client disconnects and timeouts, while the client has
-    /// not been sent a response head.
-    private mutating func handleBeforeResponse(_ event: ExchangeEvent) -> ExchangeActions {
-        switch event {
-        case .invalidRequest(let httpError):
-            return fail(.malformedRequest(httpError))
-        case .replayBufferDropped:
-            isReplayable = false
-            return []
-        case .clientEOF:
-            clientEnded = true
-            return requestEnded ? [] : fail(.incompleteRequest)
-        case .clientLost: return abandon(.clientGone)
-        case .timeout(.clientWrite): return abandon(.clientTooSlow)
-        case .timeout(.request):
-            return fail(.requestTimeout)
-        case .timeout(.total):
-            return fail(.totalTimeout)
-        case .requestBody, .requestEnd, .unroutable, .respondedLocally, .servedFromCache, .unavailable, .connected,
-            .connectFailed,
-            .responseStarted, .response, .invalidResponse, .retry, .declinedByBackend, .responseBody, .responseEnd,
-            .backendEOF,
-            .backendLost, .timeout:
-            preconditionFailure("\(event) is not a client-side event")
+        default:
+            return handleRequestEvent(event)
         }
     }
 
@@ -244,26 +208,40 @@ public struct Exchange: Sendable {
             return responseFraming == .untilClose ? complete(backendIsClean: false) : truncate(.responseCutShort)
         case .backendLost, .timeout(.responseBody): return truncate(.responseCutShort)
         case .invalidResponse(let httpError): return truncate(.malformedResponse(httpError))
-        case .invalidRequest(let httpError): return truncate(.malformedRequest(httpError))
-        case .timeout(.request): return truncate(.requestTimeout)
-        case .timeout(.total): return truncate(.totalTimeout)
-        case .requestBody:
-            return .forwardRequestBody
-        case .requestEnd:
-            requestEnded = true
-            return .forwardRequestBody
-        case .clientEOF: return requestEnded ? [] : truncate(.incompleteRequest)
-        case .clientLost where isFinishingUpload:
-            phase = .finished
-            return [.discardBackend, .endResponse, .abandon]
+        default: return handleRequestEvent(event)
+        }
+    }
+
+    private mutating func whenResponded(_ event: ExchangeEvent) -> ExchangeActions {
+        switch event {
+        case .backendEOF, .backendLost, .responseEnd, .invalidResponse: advanceUpload(.lost)
+        case .clientLost: finish(with: .abandon)
+        default: handleRequestEvent(event)
+        }
+    }
+
+    /// Handles the events of the client and its upload, which mean the same before, during and after the response.
+    private mutating func handleRequestEvent(_ event: ExchangeEvent) -> ExchangeActions {
+        switch event {
+        case .requestBody, .requestEnd:
+            if case .requestEnd = event { input = .ended } else if awaitsContinue { input = .arriving }
+            return phase == .connecting || upload.isDiscarding ? [] : .forwardRequestBody
+        case .uploadProgress(let progress): return advanceUpload(progress)
+        case .replayBufferDropped:
+            isReplayable = false
+            return []
+        case .clientEOF:
+            clientEnded = true
+            return requestEnded ? [] : giveUp(.incompleteRequest)
+        case .invalidRequest(let httpError): return giveUp(.malformedRequest(httpError))
+        case .timeout(.request): return giveUp(.requestTimeout)
+        case .timeout(.total): return giveUp(.totalTimeout)
         case .clientLost: return abandon(.clientGone)
         case .timeout(.clientWrite): return abandon(.clientTooSlow)
-        case .replayBufferDropped:
-            return []
         case .unroutable, .respondedLocally, .servedFromCache, .unavailable, .connected, .connectFailed,
-            .responseStarted, .response,
-            .retry, .declinedByBackend, .timeout:
-            preconditionFailure("\(event) while responding")
+            .responseStarted, .response, .invalidResponse, .retry, .declinedByBackend, .responseBody, .responseEnd,
+            .backendEOF, .backendLost, .timeout:
+            preconditionFailure("\(event) in the phase \(phase)")
         }
     }
 
@@ -282,10 +260,8 @@ public struct Exchange: Sendable {
         case .replayBufferDropped:
             return []
         case .invalidRequest, .requestBody, .requestEnd, .unroutable, .respondedLocally, .servedFromCache, .unavailable,
-            .connected,
-            .connectFailed, .responseStarted, .response, .invalidResponse, .retry, .declinedByBackend, .responseBody,
-            .responseEnd,
-            .timeout:
+            .connected, .connectFailed, .responseStarted, .response, .invalidResponse, .retry, .declinedByBackend,
+            .responseBody, .responseEnd, .uploadProgress, .timeout:
             preconditionFailure("\(event) in a tunnel")
         }
     }
@@ -301,18 +277,21 @@ public struct Exchange: Sendable {
         localResponse = failure
         let mayResend = !mayHaveBeenSeen || request.method.isIdempotent
         guard mayResend, !hasResponseStarted, isReplayable, resends < Self.maxResends else { return fail(failure) }
-        isRetried = true
         if mayHaveBeenSeen { resends += 1 }
-        phase = .connecting
-        return [.discardBackend, .retry]
+        return reconnect()
     }
 
     private mutating func retry(_ failure: LocalResponse) -> ExchangeActions {
         precondition(canRetry, "the request must be replayable")
         localResponse = failure
         hasResponseStarted = false
-        isRetried = true
         resends += 1
+        return reconnect()
+    }
+
+    private mutating func reconnect() -> ExchangeActions {
+        isRetried = true
+        upload.advance(.lost, input)
         phase = .connecting
         return [.discardBackend, .retry]
     }
@@ -335,8 +314,13 @@ public struct Exchange: Sendable {
     private mutating func fail(_ failure: LocalResponse) -> ExchangeActions {
         localResponse = failure
         self.failure = failure
+        return finish(with: [.respond, .end])
+    }
+
+    private mutating func finish(with actions: ExchangeActions) -> ExchangeActions {
+        upload.end()
         phase = .finished
-        return [.discardBackend, .respond, .end]
+        return actions.contains(.poolBackend) ? actions : actions.union(.discardBackend)
     }
 
     /// Cancels the error response that the exchange has just decided on, so that a stale cached response can be served
@@ -347,7 +331,8 @@ public struct Exchange: Sendable {
         phase = .responding
     }
 
-    private mutating func handleResponseHead(_ response: ResponseTraits) -> ExchangeActions {
+    private mutating func handleResponseHead(_ response: ResponseTraits, _ progress: UploadProgress?) -> ExchangeActions
+    {
         hasResponseStarted = true
         if response.status == 101 { return switchProtocols() }
         guard !response.isInterim else {
@@ -355,9 +340,16 @@ public struct Exchange: Sendable {
             guard interimResponses <= Self.maxInterimResponses else {
                 return fail(.malformedResponse(.tooManyInterimResponses))
             }
-            return request.version == .http10 ? [] : .forwardInterim
+            let actions: ExchangeActions = request.version == .http10 ? [] : .forwardInterim
+            guard response.status == 100, awaitsContinue else { return actions }
+            input = .arriving
+            return actions.union(.readRequestBody)
         }
-        isBackendPersistent = response.isPersistent
+        if let progress, confirmsUpload(response) {
+            upload = .finishing(isBlocked: false)
+            upload.advance(progress, input)
+        }
+        backendIntent = response.isPersistent ? .staysOpen : .closes
         responseFraming = response.framing
         phase = .responding
         return .forwardResponse
@@ -371,42 +363,44 @@ public struct Exchange: Sendable {
         return [.forwardResponse, .startTunnel]
     }
 
-    /// Ends the exchange after a complete response, and decides whether the backend connection can be reused.
+    /// Handles a complete response. Unless the upload goes on, this decides whether the backend connection is reused.
     private mutating func complete(backendIsClean: Bool) -> ExchangeActions {
-        let backendAction: ExchangeActions =
-            backendIsClean && isBackendPersistent && requestEnded && responseFraming != .untilClose
-            ? .poolBackend : .discardBackend
-        phase = .finished
-        return [backendAction, .endResponse, .end]
+        if upload.isFinishing, awaitsContinue { upload = .done }
+        if upload.isFinishing || upload.isDiscarding {
+            (phase, backendIntent) = (.responded, .readsUpload)
+            return [.endResponse, .awaitUpload, upload.isDiscarding ? .readRequestBody : []]
+        }
+        let isReusable: Bool =
+            backendIsClean && backendIntent == .staysOpen && requestEnded && responseFraming != .untilClose
+        return finish(with: [isReusable ? .poolBackend : [], .endResponse, .end])
     }
 
-    /// Keeps forwarding the request's body after a complete response, until `responseEnd` is reported. Nothing that
-    /// happens to the body can fail the response any more.
-    public mutating func finishUploadFirst() {
-        precondition(phase == .responding, "only a forwarded response can be complete")
-        isFinishingUpload = true
+    /// Ends the exchange in the way that suits how much of a response the client has been sent.
+    private mutating func giveUp(_ failure: LocalResponse) -> ExchangeActions {
+        switch phase {
+        case .connecting, .awaitingResponse: fail(failure)
+        case .responding, .flushing: truncate(failure)
+        case .responded: finish(with: .end)
+        case .tunnel, .finished: preconditionFailure("\(failure) in the phase \(phase)")
+        }
     }
 
     /// Ends the exchange when a response that has already started cannot be completed.
     private mutating func truncate(_ failure: LocalResponse) -> ExchangeActions {
-        if isFinishingUpload { return complete(backendIsClean: false) }
         self.failure = failure
-        phase = .finished
-        return [.discardBackend, .truncate]
+        return finish(with: .truncate)
     }
 
     /// Ends the exchange without sending anything more, because the client has disconnected or stopped reading.
     private mutating func abandon(_ failure: LocalResponse) -> ExchangeActions {
         self.failure = failure
-        phase = .finished
-        return [.discardBackend, .abandon]
+        return finish(with: .abandon)
     }
 
     /// Ends the exchange in whatever phase it is, because its virtual address moves to another node.
     public mutating func interruptForMove() -> ExchangeActions {
         switch phase {
-        case .connecting, .awaitingResponse: fail(.addressMoved)
-        case .responding: truncate(.addressMoved)
+        case .connecting, .awaitingResponse, .responding, .responded: giveUp(.addressMoved)
         case .flushing: abandon(.addressMoved)
         case .tunnel: endTunnel(.addressMoved)
         case .finished: []
@@ -422,8 +416,8 @@ public struct Exchange: Sendable {
     public mutating func revokeAccess(hasTrailers: Bool) -> ExchangeActions {
         switch phase {
         case .connecting, .awaitingResponse: fail(.accessRevoked)
-        case .responding where hasTrailers: truncate(.accessRevoked)
-        case .responding, .flushing: abandon(.accessRevoked)
+        case .responding where hasTrailers, .responded where hasTrailers: giveUp(.accessRevoked)
+        case .responding, .responded, .flushing: abandon(.accessRevoked)
         case .tunnel: abortTunnel(.accessRevoked)
         case .finished: []
         }
@@ -431,8 +425,50 @@ public struct Exchange: Sendable {
 
     private mutating func endTunnel(_ reason: TunnelEndReason) -> ExchangeActions {
         tunnelEnd = reason
-        phase = .finished
-        return [.discardBackend, .end]
+        return finish(with: .end)
+    }
+
+    // MARK: Uploads
+
+    public func confirmsUpload(_ response: ResponseTraits) -> Bool { response.status / 100 == 2 && upload != .none }
+
+    public var hasOvertakenUpload: Bool { phase == .responding && upload.isFinishing }
+
+    public var awaitsUpload: Bool { phase == .responded || upload == .sending(defersResponse: true) }
+
+    /// A client that has its response may send its FIN while the end of its upload is still in the socket.
+    public var outlivesClient: Bool { phase == .responded }
+
+    /// Whether `awaitUpload` waits only for an HTTP/2 client, which may have given up and wait for RST_STREAM.
+    public var awaitsSilentStream: Bool { request.version == .http2 && upload == .finishing(isBlocked: false) }
+
+    /// The reason that logs give for the finished request, whose client may have seen only a success.
+    public var loggedFailure: LocalResponse? { failure ?? (upload == .cut ? .incompleteRequest : nil) }
+
+    /// Whether the response's head may keep the connection open for the rest of the body, because curl stops sending at
+    /// `Connection: close`. A backend that closes has usually given up on the body.
+    var mayInviteBody: Bool {
+        input == .arriving && upload.isFinishing && request.version == .http11 && backendIntent == .staysOpen
+    }
+
+    mutating func inviteBody() { input = .invited }
+
+    /// Returns whether an NTLM challenge waits for the upload. Forwarding it first would close both connections.
+    public mutating func deferResponse(_ progress: UploadProgress) -> Bool {
+        guard upload != .none, !awaitsContinue else { return false }
+        upload = .sending(defersResponse: true)
+        upload.advance(progress, input)
+        return awaitsUpload
+    }
+
+    private mutating func advanceUpload(_ progress: UploadProgress) -> ExchangeActions {
+        let previous: Upload = upload
+        upload.advance(progress, input)
+        guard phase == .responded else {
+            return phase == .awaitingResponse && upload != previous ? .resumeResponse : []
+        }
+        if upload.isDiscarding, previous.isFinishing { return [.awaitUpload, .readRequestBody] }
+        return upload == .cut || upload == .done ? finish(with: .end) : .awaitUpload
     }
 
     // MARK: Overload
@@ -446,7 +482,7 @@ public struct Exchange: Sendable {
     public mutating func abortForMemory() -> ExchangeActions {
         switch phase {
         case .connecting, .awaitingResponse: fail(.overloaded(.memory))
-        case .responding, .flushing: abandon(.overloaded(.memory))
+        case .responding, .responded, .flushing: abandon(.overloaded(.memory))
         case .tunnel: abortTunnel(.overloaded)
         case .finished: []
         }
@@ -469,13 +505,7 @@ public struct Exchange: Sendable {
     }
 
     /// Ends the exchange because one of its bodies cannot be stored or read back.
-    public mutating func failBuffering() -> ExchangeActions {
-        switch phase {
-        case .connecting, .awaitingResponse: fail(.bufferUnavailable)
-        case .responding, .flushing: truncate(.bufferUnavailable)
-        case .tunnel, .finished: preconditionFailure("nothing is buffered in the phase \(phase)")
-        }
-    }
+    public mutating func failBuffering() -> ExchangeActions { giveUp(.bufferUnavailable) }
 
     private mutating func whenFlushing(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
@@ -484,7 +514,8 @@ public struct Exchange: Sendable {
         case .timeout(.clientWrite): abandon(.clientTooSlow)
         case .invalidRequest, .requestBody, .requestEnd, .replayBufferDropped, .unroutable, .respondedLocally,
             .servedFromCache, .unavailable, .connected, .connectFailed, .responseStarted, .response, .invalidResponse,
-            .responseBody, .responseEnd, .backendEOF, .backendLost, .retry, .declinedByBackend, .timeout:
+            .responseBody, .responseEnd, .backendEOF, .backendLost, .retry, .declinedByBackend, .uploadProgress,
+            .timeout:
             preconditionFailure("\(event) while flushing")
         }
     }
@@ -494,7 +525,7 @@ public struct Exchange: Sendable {
         switch phase {
         case .awaitingResponse: retryOrFail(.streamReset(code), mayHaveBeenSeen: true)
         case .responding: truncate(.streamReset(code))
-        case .tunnel: handle(.backendLost(.possiblyReceived))
+        case .responded, .tunnel: handle(.backendLost(.possiblyReceived))
         case .connecting, .flushing, .finished: preconditionFailure("no stream is in use in the phase \(phase)")
         }
     }
@@ -511,8 +542,7 @@ public struct Exchange: Sendable {
     /// Ends a tunnel, or the attempts to open one, and resets both connections.
     public mutating func abortTunnel(_ reason: TunnelEndReason) -> ExchangeActions {
         tunnelEnd = reason
-        phase = .finished
-        return [.discardBackend, .abandon]
+        return finish(with: .abandon)
     }
 
     /// The reason why a finished exchange for a TCP connection ended.

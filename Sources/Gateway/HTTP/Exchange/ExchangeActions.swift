@@ -27,16 +27,22 @@ public struct ExchangeActions: OptionSet, Sendable {
     public static let halfCloseBackend = ExchangeActions(rawValue: 1 << 12)
     /// Send a FIN to the client after all pending bytes.
     public static let halfCloseClient = ExchangeActions(rawValue: 1 << 13)
+    /// Receive the request's body, which the client may send from now on or which is dropped from now on.
+    public static let readRequestBody: ExchangeActions = ExchangeActions(rawValue: 1 << 14)
+    /// Restart the timer for an upload that has outlasted its response, and report `timeout(.request)` if it expires.
+    public static let awaitUpload: ExchangeActions = ExchangeActions(rawValue: 1 << 15)
+    /// Read the response that `deferResponse` has held back.
+    public static let resumeResponse: ExchangeActions = ExchangeActions(rawValue: 1 << 16)
 
     // Every exchange ends with one of `end`, `truncate` and `abandon`. The session then decides whether the client
     // connection stays open.
 
     /// The exchange ended normally: the client has its response, or the tunnel has closed.
-    public static let end = ExchangeActions(rawValue: 1 << 14)
+    public static let end = ExchangeActions(rawValue: 1 << 17)
     /// The exchange ended in the middle of the response, and the client will not get the rest.
-    public static let truncate = ExchangeActions(rawValue: 1 << 15)
+    public static let truncate = ExchangeActions(rawValue: 1 << 18)
     /// The exchange ended because the client disconnected or stopped reading, or because a tunnel broke.
-    public static let abandon = ExchangeActions(rawValue: 1 << 16)
+    public static let abandon = ExchangeActions(rawValue: 1 << 19)
 
     public static let terminalActions: ExchangeActions = [.end, .truncate, .abandon]
 }

@@ -7,6 +7,7 @@ public enum ExchangeEvent: Sendable {
 
     /// The request head or the framing of the request body is malformed.
     case invalidRequest(HTTPError)
+    /// A part of the body has arrived, or the gateway itself has asked for it.
     case requestBody
     /// The request body is complete. This is not reported for requests without a body.
     case requestEnd
@@ -34,8 +35,10 @@ public enum ExchangeEvent: Sendable {
     /// The first bytes of a response have arrived, but not yet its complete head.
     case responseStarted
     /// An interim or final response head was parsed. If a final response other than 101 has no body, report
-    /// `responseEnd` next.
-    case response(ResponseTraits)
+    /// `responseEnd` next. If the head `confirmsUpload`, add the upload's progress, unless it must end with the response.
+    case response(ResponseTraits, upload: UploadProgress? = nil)
+    /// Report this before the end of a response that `hasOvertakenUpload`, and after each change while `awaitsUpload`.
+    case uploadProgress(UploadProgress)
     case invalidResponse(HTTPError)
     case responseBody
     /// The response body is complete according to its framing. `isClean` is true if the whole request was written and
@@ -63,6 +66,15 @@ public enum RequestDeliveryProgress: Sendable, CaseIterable {
     /// The backend's kernel has acknowledged no byte of the request (`tcpi_bytes_acked` is unchanged).
     case unacknowledged
     case possiblyReceived
+}
+
+/// What the backend does with the part of the request's body that the gateway has read.
+public enum UploadProgress: Sendable {
+    case caughtUp, blocked
+    /// The backend does not want the rest.
+    case refused
+    /// The connection or stream can carry no more.
+    case lost
 }
 
 public enum ExchangeTimeout: Sendable {

@@ -26,7 +26,7 @@ public struct HTTP1Session: Sendable {
     /// until then.
     public var closesAfterResponse = false
     /// True if the latest request has been read completely, so that none of its bytes can still be in flight.
-    public var isRequestRead = false
+    public private(set) var isRequestRead = false
     private var isInHandshake = false
     private var hasPostponedClose = false
 
@@ -46,18 +46,18 @@ public struct HTTP1Session: Sendable {
 
     /// Chooses the framing for forwarding a backend's response. A body of unknown length is chunked for HTTP/1.1
     /// clients, and delimited by closing the connection for HTTP/1.0 clients.
-    public mutating func forward(_ response: BodyFraming, to request: RequestTraits, isRequestRead: Bool)
-        -> ResponseFraming
-    {
+    public mutating func forward(_ response: BodyFraming, in exchange: inout Exchange) -> ResponseFraming {
         var result = ResponseFraming()
         switch response {
         case .none, .length: result.framing = response
-        case .chunked, .untilClose: result.framing = request.version == .http10 ? .untilClose : .chunked
+        case .chunked, .untilClose: result.framing = exchange.request.version == .http10 ? .untilClose : .chunked
         }
         // If the backend responds before the request has been read completely, the rest may never arrive. The start of
-        // the next request could then not be found, so the client connection must close.
-        isPersistent = isPersistent && isRequestRead && result.framing != .untilClose
+        // the next request could then not be found, so the client connection must close, unless the rest is invited.
+        isPersistent =
+            isPersistent && (exchange.requestEnded || exchange.mayInviteBody) && result.framing != .untilClose
         result.announcesClose = !staysOpen
+        if staysOpen, !exchange.requestEnded { exchange.inviteBody() }
         return result
     }
 
@@ -66,8 +66,8 @@ public struct HTTP1Session: Sendable {
     ///
     /// Interim (1xx) responses may still be queued for a slow client, and the worker may then omit the final response.
     /// Nothing may follow a missing response, so the connection always closes if there were interim responses.
-    public mutating func respondLocally(isRequestRead: Bool, hasInterim: Bool) -> ResponseFraming {
-        isPersistent = isPersistent && isRequestRead && !hasInterim
+    public mutating func respondLocally(in exchange: Exchange) -> ResponseFraming {
+        isPersistent = isPersistent && exchange.requestEnded && exchange.interimResponses == 0
         var result = ResponseFraming()
         result.announcesClose = !staysOpen
         return result
@@ -83,8 +83,11 @@ public struct HTTP1Session: Sendable {
     /// - Parameters:
     ///   - actions: The actions with which the request's exchange ended.
     ///   - framing: The framing of the response.
-    public func disposition(after actions: ExchangeActions, _ framing: BodyFraming) -> ConnectionDisposition {
-        if actions.contains(.end) { return staysOpen ? .keepAlive : .close }
+    public mutating func endRequest(with actions: ExchangeActions, _ framing: BodyFraming, isRead: Bool)
+        -> ConnectionDisposition
+    {
+        isRequestRead = isRead
+        if actions.contains(.end) { return staysOpen && isRead ? .keepAlive : .close }
         // If the body has a length or is chunked, the client can detect truncation even after an orderly close.
         return actions.contains(.truncate) && framing != .untilClose ? .close : .reset
     }

@@ -154,7 +154,7 @@ struct BodyBufferPool: ~Copyable {
         of request: UnsafeMutablePointer<Request>, scratch: UnsafeMutableRawBufferPointer, _ buffers: inout BufferPool
     ) {
         guard let buffer = request.pointee.body.buffer else { preconditionFailure("the request is not buffered") }
-        let (count, isComplete): (Int, Bool) = (buffer.pointee.end, request.pointee.body.isRead)
+        let (count, isComplete): (Int, Bool) = (buffer.pointee.end, request.pointee.exchange.requestEnded)
         var output: HeadWriter = HeadWriter(scratch)
         HopFieldWriter.writeFraming(isComplete ? .length(UInt64(count)) : .chunked, to: &output)
         output.write("\r\n")

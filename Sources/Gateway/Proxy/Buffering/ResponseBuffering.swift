@@ -25,7 +25,7 @@ package enum ResponseBuffering: Equatable {
         _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, at now: Instant
     ) {
         let isAutomatic = request.pointee.plan?.pointee.buffersForSlowClients == true
-        let isDuplex = request.pointee.isGRPC || !request.pointee.body.isRead
+        let isDuplex = request.pointee.isGRPC || !request.pointee.exchange.requestEnded
         if request.pointee.isBuffered(.bufferedResponses) {
             self = .on
         } else if isAutomatic, wire != .http2Stream, !isDuplex, !Self.isLiveStream(head, source, fields) {

@@ -180,29 +180,14 @@ extension ClientConnection {
     /// Lets the client's HTTP/1 session choose the response's framing and whether the connection stays open.
     @inline(__always)
     mutating func decideResponseFraming(
-        _ response: ResponseTraits, _ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>,
-        _ backendAwaitsBody: Bool
+        _ response: ResponseTraits, _ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>
     ) -> HTTP1Session.ResponseFraming {
         if actions.contains(.startTunnel) { return session.startTunnel() }
         if request.pointee.isNTLMChallenge(status: request.pointee.response.status) {
             session.continueHandshake()
         }
-        // A backend that closes has usually given up on the body, so the client must not count on another request.
-        let invitesBody: Bool = backendAwaitsBody && response.isPersistent
-        let responseFraming = session.forward(
-            response.framing, to: request.pointee.exchange.request,
-            isRequestRead: request.pointee.exchange.requestEnded || invitesBody)
-        request.pointee.body.isInvited = invitesBody && !responseFraming.announcesClose
+        let responseFraming = session.forward(response.framing, in: &request.pointee.exchange)
         request.pointee.response.framing = responseFraming.framing
         return responseFraming
-    }
-
-    @inline(__always)
-    func disposition(
-        after actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>
-    ) -> HTTP1Session.ConnectionDisposition {
-        let next: HTTP1Session.ConnectionDisposition = session.disposition(
-            after: actions, request.pointee.response.framing)
-        return next == .keepAlive && request.pointee.leavesBodyUnread ? .close : next
     }
 }

@@ -95,16 +95,17 @@ extension HTTP2Layer where Base: ~Copyable {
         return false
     }
 
-    /// Returns nil if `slot` is no stream. An upload that is pending stays so until its stream closes, because a reset
-    /// could make the backend discard what it has not read yet.
+    /// Returns nil if `slot` is no stream, or one that still takes body bytes like a socket. An upload that has had to
+    /// wait stays blocked until its stream closes, because a reset could make the backend discard what it has not read.
     mutating func watchUpload(on slot: ConnectionSlot) -> UploadProgress? {
         guard let stream = findStream(slot) else { return nil }
         let isSent: Bool = stream.pointee.flags.contains(.endSent)
         if stream.pointee.flags.contains(.closedOnWire) {
-            return isSent ? .delivered : stream.pointee.flags.contains(.uploadRefused) ? .refused : .lost
+            return isSent ? .caughtUp : stream.pointee.flags.contains(.uploadRefused) ? .refused : .lost
         }
         if !isSent { stream.pointee.flags.insert(.reportsClose) }
-        return stream.pointee.flags.contains(.reportsClose) ? .pending : .delivered
+        guard stream.pointee.flags.contains(.outputEnded) else { return nil }
+        return stream.pointee.flags.contains(.reportsClose) ? .blocked : .caughtUp
     }
 
     /// Sends a keepalive PING to the backend, unless that could be one too many. gRPC servers close a connection after

@@ -37,7 +37,7 @@ package struct WorkClass: Hashable, Sendable {
 
     private static func kind(of request: UnsafeMutablePointer<Request>) -> Kind {
         if request.pointee.isTCP || request.pointee.exchange.request.wantsUpgrade { return .tunnel }
-        if request.pointee.response.status != 0, request.pointee.body.isRead { return .download }
+        if request.pointee.response.status != 0, request.pointee.exchange.requestEnded { return .download }
         switch request.pointee.exchange.request.framing {
         case .none: return .request
         case .length(let length): return length > largeBodyBytes ? .upload : .request

@@ -113,7 +113,7 @@ struct WorkerRecorder: ~Copyable {
     /// A subrequest never needs a record, because it is part of another request's.
     @inline(__always)
     func needsRecord(of request: UnsafeMutablePointer<Request>, at now: Instant) -> Bool {
-        (request.pointee.response.status >= 400 || request.pointee.loggedFailure != nil
+        (request.pointee.response.status >= 400 || request.pointee.exchange.loggedFailure != nil
             || request.pointee.logEntry != nil || request.pointee.history.span.isRecorded
             || request.pointee.grpcStatus ?? .ok != .ok || hasFollowers(at: now)) && request.pointee.client != .none
     }
@@ -130,7 +130,8 @@ struct WorkerRecorder: ~Copyable {
             transport: .http(client.pointee.isStream ? .http2 : request.pointee.exchange.request.version),
             client: request.pointee.clientAddress,
             startedAt: request.pointee.startedAt == .zero ? now : request.pointee.startedAt, endedAt: now,
-            status: status == 0 ? RequestRecord.clientGoneStatus : status, failure: request.pointee.loggedFailure,
+            status: status == 0 ? RequestRecord.clientGoneStatus : status,
+            failure: request.pointee.exchange.loggedFailure,
             grpcStatus: request.pointee.grpcStatus, isSecure: client.pointee.isSecure,
             receivedBytes: request.pointee.receivedBytes, sentBytes: request.pointee.sentBytes)
         facts.cache =

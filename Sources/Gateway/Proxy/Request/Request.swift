@@ -31,15 +31,6 @@ struct Request {
     /// The progress of reading the request body from the client.
     struct Body {
         var decoder = BodyDecoder(.none)
-        /// Whether the entire request body has been read from the client.
-        var isRead = true
-        /// Whether the backend has sent 100 Continue, or the client has started to send the body without waiting for that.
-        var isExpected = false
-        /// Whether a response that came before the end of the body has left the client's connection open.
-        var isInvited: Bool = false
-        var isDiscarded: Bool = false
-        /// Whether the backend has confirmed the request, and has neither got nor refused all of the body.
-        var isCut: Bool = false
         var rateCheck: UploadRateCheck = UploadRateCheck()
         /// The decoded length of the body so far. It is only counted for chunked bodies.
         var decodedBytes: UInt64 = 0
@@ -175,7 +166,7 @@ struct Request {
 
     /// Whether the request could be sent again if a pooled connection turned out to be lost.
     @inline(__always)
-    var isRetryable: Bool { exchange.request.method.isIdempotent && body.isRead }
+    var isRetryable: Bool { exchange.request.method.isIdempotent && exchange.requestEnded }
 
     /// All gRPC calls are POSTs, so with many backends, most of them would otherwise pay for a handshake.
     @inline(__always)
@@ -189,11 +180,6 @@ struct Request {
     func isNTLMChallenge(status: UInt16) -> Bool {
         exchange.request.connectionAuth == .ntlm && (status == 401 || status == 407)
     }
-
-    /// Whether the client is withholding the body until the backend sends 100 Continue (RFC 9110 section 10.1.1). The
-    /// backend's timeout applies during that time.
-    @inline(__always)
-    var awaitsContinue: Bool { !body.isRead && !body.isExpected && exchange.request.expectsContinue }
 
     /// The result of a finished gRPC call as its client sees it, or nil for any other request.
     @inline(__always)

@@ -72,7 +72,7 @@ struct RequestStatistics {
         let outcome = RequestOutcome(
             status: status, localResponse, grpcStatus: request.pointee.response.grpcStatus,
             duration: now - max(request.pointee.startedAt, request.pointee.body.bufferedAt),
-            awaitedUpstream: awaitedUpstream && request.pointee.body.isRead)
+            awaitedUpstream: awaitedUpstream && request.pointee.exchange.requestEnded)
         if case .failed(let cause) = outcome {
             let upstream = awaitedUpstream && reason?.kind != .gateway ? request.pointee.upstream : nil
             counters.pointee.tallies.countFailure(

@@ -54,8 +54,6 @@ struct BackendConnection {
     var resetsOnKill: Bool = false
     /// Whether the backend may have authenticated the connection as one client's. It is then never pooled.
     var isPrivate = false
-    /// Whether an NTLM challenge has been put back until the request is sent completely.
-    var isResponseDeferred = false
     /// The client connection to which this private connection belongs, and the next one in that client's list.
     var owner = ConnectionSlot.none
     var nextOfOwner = ConnectionSlot.none

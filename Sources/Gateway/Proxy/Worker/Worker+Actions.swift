@@ -31,6 +31,9 @@ extension Worker where E: ~Copyable {
         if actions.contains(.halfCloseBackend) { engine.finishSending(request.pointee.backendConnection) }
         if actions.contains(.halfCloseClient) { engine.finishSending(request.pointee.client) }
         if actions.contains(.endResponse) { endResponse(request) }
+        if !actions.isDisjoint(with: [.readRequestBody, .awaitUpload, .resumeResponse]) {
+            performForUpload(actions, request)
+        }
         if actions.contains(.respond) {
             if request.pointee.cacheStatus == .stale, serveStaleOnError(request) { return }
             sendLocalResponse(request)
@@ -45,11 +48,11 @@ extension Worker where E: ~Copyable {
     /// Ends the request, and then keeps the client connection alive, closes it or resets it.
     private mutating func finishExchange(_ request: UnsafeMutablePointer<Request>, with actions: ExchangeActions) {
         let (slot, client) = (request.pointee.client, clients[request.pointee.client])
-        let next = client.pointee.disposition(after: actions, request)
+        let next = client.pointee.session.endRequest(
+            with: actions, request.pointee.response.framing, isRead: request.pointee.exchange.requestEnded)
         if next != .keepAlive { countIfTruncated(request) }
         if actions.contains(.truncate), request.pointee.isGRPC { abortGRPCResponse(request) }
         if request.pointee.table != nil { counters.pointee.activeRequests.change(by: -1) }
-        client.pointee.session.isRequestRead = request.pointee.exchange.requestEnded
         client.pointee.request = .none
         releaseRequest(request)
         switch next {

@@ -155,7 +155,7 @@ extension Worker where E: ~Copyable {
             if !connection.pointee.hasResponded, failOverToHedge(request) { return }
             handleEvent(.timeout(.responseHead), request)
         case .responseBody: handleEvent(.timeout(.responseBody), requests[connection.pointee.request])
-        case .uploadEnd: handleEvent(.responseEnd(isClean: false), requests[connection.pointee.request])
+        case .uploadEnd: handleEvent(.timeout(.request), requests[connection.pointee.request])
         case .splice: handleSpliceTimeout(slot, connection)
         case .quarantine where connection.pointee.isStream: closeBackendConnection(slot)
         case .quarantine: addToIdlePool(slot, connection)

@@ -23,7 +23,7 @@ import VirtualIPConnections
 /// 6. `dispatch` → `handleBackendData` → `readResponseHeads` (Backends/Worker+ResponseHeads.swift) parses the response.
 ///    `forwardResponseHead` rewrites its head, and `forwardResponseBody` sends head and body to the client
 ///    (Clients/Worker+ResponseForwarding.swift).
-/// 7. `forwardResponseBody` → `handleEvent(.responseEnd)` → `finishExchange` releases the request and waits for the
+/// 7. `forwardResponseBody` → `handleResponseEnd` → `finishExchange` releases the request and waits for the
 ///    next one.
 struct Worker<E: Engine & ~Copyable>: ~Copyable {
     let handle: WorkerHandle

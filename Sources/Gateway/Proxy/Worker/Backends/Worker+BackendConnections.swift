@@ -28,11 +28,11 @@ extension Worker where E: ~Copyable {
             if !isReset, !connection.pointee.awaitsHead, connection.pointee.body.awaitsOnlyTrailer {
                 // Accept a chunked response as complete even though the backend closed before the final empty line,
                 // which some servers omit.
-                return handleEvent(.responseEnd(isClean: false), request)
+                return handleResponseEnd(.responseEnd(isClean: false), request, isBackendClosed: true)
             }
             let delivery = deliveryState(slot, connection)
             let event: ExchangeEvent = isReset ? .backendLost(delivery) : .backendEOF(delivery)
-            if connection.pointee.hasResponded { return handleEvent(event, request) }
+            if connection.pointee.hasResponded { return handleResponseEnd(event, request, isBackendClosed: true) }
             let cost: Attempts.RetryCost =
                 delivery == .possiblyReceived
                 ? request.pointee.attempts.recordLostConnection(wasReused: connection.pointee.isReused, at: now) : .none
@@ -128,14 +128,14 @@ extension Worker where E: ~Copyable {
         updateResponseTimer(slot, connection, request)
         if let buffer = request.pointee.body.buffer { return sendBufferedBody(request, buffer) }
         continueRequestBody(request)
+        reportUploadProgress(request)
     }
 
     /// Marks the connection as unable to send. The pending receive still delivers what the backend has sent, and then
     /// reports the error.
     mutating func handleBackendSendFailed(_ slot: ConnectionSlot) {
         backendConnections[slot].pointee.isSendBroken = true
-        if backendConnections[slot].pointee.isResponseDeferred { resumeDeferredResponse(slot) }
-        if backendConnections[slot].pointee.timer == .uploadEnd { handleBackendSent(slot) }
+        if isServing(slot) { reportUploadProgress(requests[backendConnections[slot].pointee.request]) }
         handleBackendReset(slot)
     }
 
@@ -161,7 +161,6 @@ extension Worker where E: ~Copyable {
         let interruption = exchange.phase == .connecting ? exchange.localResponse : exchange.failure
         request.pointee.history.endAttempt(because: interruption?.failureReason, at: now)
         guard slot != .none else { return }
-        if request.pointee.hasSuccessForBody { request.pointee.body.isCut = uploadProgress(slot, request).isIncomplete }
         if backendConnections[slot].pointee.isStream { return closeBackendConnection(slot) }
         if request.pointee.leavesScriptRunning(on: backendConnections[slot]) { return awaitEndOfScript(slot, request) }
         let unspliced = engine.unsplicedBytes(slot)

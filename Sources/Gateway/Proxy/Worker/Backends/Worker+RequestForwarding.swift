@@ -18,7 +18,7 @@ extension Worker where E: ~Copyable {
         case .fastCGI:
             guard sendFastCGIRequest(request) else { return handleEvent(.invalidRequest(.headTooLarge), request) }
         }
-        if !request.pointee.body.isRead {
+        if !request.pointee.exchange.requestEnded {
             // Flush the request head to the backend first. A large request body cannot be replayed for a retry, so none
             // of it is consumed until the connection is known to be usable.
             engine.flushSends(request.pointee.backendConnection)
@@ -33,19 +33,18 @@ extension Worker where E: ~Copyable {
     /// Appends request body bytes that arrive before a backend is connected to the request's `replayBuffer`. If they do
     /// not fit, they are put back to be received later.
     ///
-    /// - Returns: `actions`, extended if the body is now complete or replaced if it is invalid.
+    /// - Returns: `actions`, or those for an invalid body.
     mutating func bufferEarlyBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer, _ actions: ExchangeActions
     ) -> ExchangeActions {
-        if !bytes.isEmpty { request.pointee.body.isExpected = true }
+        if !bytes.isEmpty { handleEvent(.requestBody, request) }
         if !request.pointee.fitsInReplayBuffer(bytes.count) {
             engine.unread(request.pointee.client, UnsafeRawBufferPointer(bytes))
             return actions
         }
         do throws(HTTPError) {
-            let (part, _) = try decodeRequestBody(request, bytes)
-            appendToReplayBuffer(part, request)
-            return request.pointee.body.isRead ? actions.union(request.pointee.exchange.handle(.requestEnd)) : actions
+            appendToReplayBuffer(try decodeRequestBody(request, bytes).part, request)
+            return actions
         } catch {
             return request.pointee.exchange.handle(.invalidRequest(error))
         }
@@ -69,13 +68,13 @@ extension Worker where E: ~Copyable {
                 if request.pointee.timer == .requestBody { request.pointee.timer = .none }
                 updateResponseTimer(slot, backendConnections[slot], request)
             }
-            return
+            return reportUploadProgress(request)
         }
-        stopAwaitingContinue(request)
         let part: UnsafeRawBufferPointer
         let partialTrailerBytes: Int
+        let actions: ExchangeActions
         do throws(HTTPError) {
-            (part, partialTrailerBytes) = try decodeRequestBody(request, bytes)
+            (part, partialTrailerBytes, actions) = try decodeRequestBody(request, bytes)
         } catch {
             handleEvent(.invalidRequest(error), request)
             return
@@ -90,25 +89,23 @@ extension Worker where E: ~Copyable {
             }
             if request.pointee.isMirrorPending { startMirror(request) }
         }
-        let event: ExchangeEvent = request.pointee.body.isRead ? .requestEnd : .requestBody
-        let actions = request.pointee.exchange.handle(event)
-        if actions.contains(.forwardRequestBody) && !part.isEmpty { send(part, toBackendOf: request) }
+        if actions.contains(.forwardRequestBody) { send(part, toBackendOf: request) }
         if request.pointee.isDuplex { restartDuplexIdleTimer(request) }
-        perform(actions, request)
         // Do not count an incomplete trailer section as upload progress. It was put back, and will be counted when it
         // is received again.
         request.pointee.body.bytesSinceCheck -= partialTrailerBytes
         continueRequestBody(request, needsMore: partialTrailerBytes > 0)
+        reportUploadProgress(request)
     }
 
     /// Decodes request body bytes and frames them for the backend, in place. Bytes after the body are put back for the
     /// next request.
     ///
-    /// - Returns: The bytes to forward, and the length of an incomplete trailer section that was put back.
+    /// - Returns: The bytes, the length of an incomplete trailer section that was put back, and the exchange's actions.
     private mutating func decodeRequestBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer
-    ) throws(HTTPError) -> (UnsafeRawBufferPointer, partialTrailerBytes: Int) {
-        var progress = try consumeRequestBody(request, bytes, limit: maxBodyBytes(request))
+    ) throws(HTTPError) -> (part: UnsafeRawBufferPointer, partialTrailerBytes: Int, actions: ExchangeActions) {
+        var (progress, actions) = try consumeRequestBody(request, bytes, limit: maxBodyBytes(request))
         if !progress.trailer.isEmpty, let plan = request.pointee.plan {
             // Fields that the route strips from the head must not be smuggled in as trailers.
             if let access = plan.pointee.access {
@@ -121,23 +118,22 @@ extension Worker where E: ~Copyable {
         let isChunked = request.pointee.exchange.request.framing == .chunked
         return (
             InPlaceChunkFraming.frame(bytes, progress, isChunked: isChunked),
-            progress.isComplete ? 0 : bytes.count - progress.consumed
+            progress.isComplete ? 0 : bytes.count - progress.consumed, actions
         )
     }
 
-    /// Decodes request body bytes in place, and puts back those that were not consumed. Throws if a chunked body
-    /// exceeds `limit`.
+    /// Decodes request body bytes in place, puts back those that were not consumed, and reports them to the exchange.
+    /// Throws if a chunked body exceeds `limit`.
     mutating func consumeRequestBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer, limit: UInt64
-    ) throws(HTTPError) -> BodyDecodeResult {
+    ) throws(HTTPError) -> (progress: BodyDecodeResult, actions: ExchangeActions) {
         let progress = try request.pointee.body.decoder.decode(bytes)
-        request.pointee.body.isRead = progress.isComplete
         engine.unread(request.pointee.client, UnsafeRawBufferPointer(rebasing: bytes[progress.consumed...]))
         if request.pointee.exchange.request.framing == .chunked {
             request.pointee.body.decodedBytes += UInt64(progress.data.count)
             if request.pointee.body.decodedBytes > limit { throw .bodyTooLarge }
         }
-        return progress
+        return (progress, request.pointee.exchange.handle(progress.isComplete ? .requestEnd : .requestBody))
     }
 
     /// The request body limit of the request's route, or the global limit if it has no route.
@@ -162,23 +158,16 @@ extension Worker where E: ~Copyable {
     /// Receives more of the request body, provided that the backend has accepted everything sent so far.
     mutating func continueRequestBody(_ request: UnsafeMutablePointer<Request>, needsMore: Bool = false) {
         let slot = request.pointee.client
-        guard !request.pointee.body.isRead, !clients[slot].pointee.session.clientEnded,
+        guard !request.pointee.exchange.requestEnded, !clients[slot].pointee.session.clientEnded,
             isServing(request.pointee.backendConnection), acceptsBody(of: request)
         else {
             if request.pointee.timer == .requestBody { request.pointee.timer = .none }
             return
         }
         if needsMore { engine.receiveMore(slot) } else { engine.receive(slot, limit: request.pointee.bodyReceiveLimit) }
-        if request.pointee.timer != .requestBody, !request.pointee.awaitsContinue { armRequestBodyTimer(request) }
-    }
-
-    /// Ends the wait for 100 Continue. From now on the client's body timeout applies instead of the backend's response
-    /// timeout.
-    mutating func stopAwaitingContinue(_ request: UnsafeMutablePointer<Request>) {
-        guard request.pointee.awaitsContinue else { return }
-        request.pointee.body.isExpected = true
-        updateResponseTimer(
-            request.pointee.backendConnection, backendConnections[request.pointee.backendConnection], request)
+        if request.pointee.timer != .requestBody, !request.pointee.exchange.awaitsContinue {
+            armRequestBodyTimer(request)
+        }
     }
 
     /// Arms the timeout for the next part of the request body. In a duplex stream, the client may stay silent as long as
@@ -200,7 +189,7 @@ extension Worker where E: ~Copyable {
     }
 
     private func acceptsBody(of request: UnsafeMutablePointer<Request>) -> Bool {
-        request.pointee.body.isDiscarded || canSendBody(to: request.pointee.backendConnection)
+        request.pointee.exchange.upload.isDiscarding || canSendBody(to: request.pointee.backendConnection)
     }
 
     func canSendBody(to slot: ConnectionSlot) -> Bool {
@@ -210,7 +199,7 @@ extension Worker where E: ~Copyable {
     mutating func send(_ bytes: UnsafeRawBufferPointer, toBackendOf request: UnsafeMutablePointer<Request>) {
         let slot = request.pointee.backendConnection
         let connection = backendConnections[slot]
-        if !connection.pointee.isSendBroken {
+        if !connection.pointee.isSendBroken, !bytes.isEmpty {
             connection.pointee.sentBytes += UInt64(bytes.count)
             if case .failed = engine.send(slot, bytes) { connection.pointee.isSendBroken = true }
         }
@@ -223,10 +212,10 @@ extension Worker where E: ~Copyable {
         _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
         _ request: UnsafeMutablePointer<Request>
     ) {
-        if request.pointee.exchange.isFinishingUpload { setTimer(.uploadEnd, backend: slot, uploadWait(slot, request)) }
         guard connection.pointee.awaitsHead, let upstream = request.pointee.upstream else { return }
-        if connection.pointee.isResponseDeferred { resumeDeferredResponse(slot) }
-        if request.pointee.body.isRead || request.pointee.awaitsContinue || engine.unsentBytes(slot) > 0 {
+        if request.pointee.exchange.requestEnded || request.pointee.exchange.awaitsContinue
+            || engine.unsentBytes(slot) > 0
+        {
             let limit =
                 request.pointee.attempts.count <= upstream.pointee.retries ? upstream.pointee.retry.tryTimeout : nil
             let timer: BackendConnection.Timer = limit == nil ? .responseHead : .perTry

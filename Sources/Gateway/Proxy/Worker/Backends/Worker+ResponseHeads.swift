@@ -76,7 +76,8 @@ extension Worker where E: ~Copyable {
                 cancelHedgeOnResponse(request)
                 let isHeartbeat = head.traits.isInterim && request.pointee.isPeerFetch
                 if isHeartbeat { extendPeerFetch(request) }
-                let actions = isHeartbeat ? [] : request.pointee.exchange.handle(.response(head.traits))
+                let event: ExchangeEvent = .response(head.traits, upload: uploadProgress(at: head.traits, request))
+                let actions = isHeartbeat ? [] : request.pointee.exchange.handle(event)
                 if actions.contains(.forwardResponse) {
                     if request.pointee.isSubrequest {
                         return handleSubrequestResponse(head, slot, connection, rest, firstBodyPart)
@@ -85,10 +86,7 @@ extension Worker where E: ~Copyable {
                 }
                 guard request.pointee.exchange.phase == .awaitingResponse else { return perform(actions, request) }
                 rest = UnsafeMutableRawBufferPointer(rebasing: rest[head.byteCount...])
-                if head.traits.status == 100, request.pointee.awaitsContinue {
-                    stopAwaitingContinue(request)
-                    continueRequestBody(request)
-                }
+                if actions.contains(.readRequestBody) { performForUpload(actions, request) }
                 if actions.contains(.forwardInterim), !request.pointee.isSubrequest {
                     switch sendInterimResponse(head, of: source, in: buffer, request) {
                     case .done: break

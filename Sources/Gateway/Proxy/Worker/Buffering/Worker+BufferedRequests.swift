@@ -26,7 +26,7 @@ extension Worker where E: ~Copyable {
         }
         let buffer = bodyBuffers.acquire(forBodyOf: request, in: medium)
         request.pointee.body.buffer = buffer
-        request.pointee.body.isExpected = true
+        handleEvent(.requestBody, request)
         if medium == .memoryWhileSmall { setTimer(.smallBody, request, BodyBuffer.maxSmallTime) }
         guard rest.isEmpty else { return bufferRequestBody(request, buffer, rest) }
         guard sendContinueIfExpected(request) else { return handleEvent(.clientLost, request) }
@@ -50,7 +50,7 @@ extension Worker where E: ~Copyable {
     ) {
         let progress: BodyDecodeResult
         do throws(HTTPError) {
-            progress = try consumeRequestBody(request, bytes, limit: request.pointee.maxBufferedBodyBytes)
+            progress = try consumeRequestBody(request, bytes, limit: request.pointee.maxBufferedBodyBytes).progress
         } catch {
             return handleEvent(.invalidRequest(error), request)
         }
@@ -66,7 +66,7 @@ extension Worker where E: ~Copyable {
     mutating func advanceBufferedRequest(
         _ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>, needsMore: Bool = false
     ) {
-        if request.pointee.body.isRead || bodyBuffers.mustStream(buffer) {
+        if request.pointee.exchange.requestEnded || bodyBuffers.mustStream(buffer) {
             return buffer.pointee.job == nil ? forwardBufferedRequest(request) : awaitDisk(request)
         }
         do throws(BufferFailure) { try bodyBuffers.spillIfFull(buffer) } catch {
@@ -89,7 +89,6 @@ extension Worker where E: ~Copyable {
         request.pointee.timer = .none
         request.pointee.body.bufferedAt = now
         bodyBuffers.finishHead(of: request, scratch: scratch.lines, &buffers)
-        if request.pointee.body.isRead { handleEvent(.requestEnd, request) }
         // Backends may have failed, come or gone during the upload.
         moveToCurrentTable(request)
         request.pointee.followSplit()
@@ -104,6 +103,7 @@ extension Worker where E: ~Copyable {
     mutating func sendBufferedBody(_ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>)
     {
         let slot: ConnectionSlot = request.pointee.backendConnection
+        defer { reportUploadProgress(request) }
         while isServing(slot), canSendBody(to: slot) {
             switch buffer.pointee.nextPart {
             case .bytes(let part):
@@ -113,8 +113,7 @@ extension Worker where E: ~Copyable {
                     send(part, toBackendOf: request)
                 }
                 bodyBuffers.advance(buffer, by: part.count)
-                guard request.pointee.replayBuffer.isEmpty, releaseBufferedBodyIfSent(request) else { continue }
-                return updateResponseTimer(slot, backendConnections[slot], request)
+                if request.pointee.replayBuffer.isEmpty, releaseBufferedBodyIfSent(request) { return }
             case .onDisk: return bodyBuffers.load(buffer)
             case .awaitingDisk, .end: return
             }

@@ -40,9 +40,7 @@ extension Worker where E: ~Copyable {
         request.pointee.response.status = status
         if hasBody { request.pointee.logEntry?.pointee.bodyBytes += UInt64(content.count) }
         let client = clients[request.pointee.client]
-        let responseFraming = client.pointee.session.forward(
-            head.traits.framing, to: request.pointee.exchange.request,
-            isRequestRead: request.pointee.exchange.requestEnded)
+        let responseFraming = client.pointee.session.forward(head.traits.framing, in: &request.pointee.exchange)
         request.pointee.response.framing = responseFraming.framing
         guard let written = writeResponseHead(head, of: source, in: .scratch, responseFraming, request) else {
             return handleEvent(.clientLost, request)

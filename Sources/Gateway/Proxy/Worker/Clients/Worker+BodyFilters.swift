@@ -69,7 +69,7 @@ extension Worker where E: ~Copyable {
         // While the client is still uploading, the request's only timer is in use for the request body and cannot
         // schedule a compressor flush. Flush after every part of the response instead.
         let step: BodyCompressor.FlushMode =
-            progress.isComplete ? .finish : request.pointee.body.isRead ? .process : .flush
+            progress.isComplete ? .finish : request.pointee.exchange.requestEnded ? .process : .flush
         filterOutput.reset(headroom: head?.count ?? 0)
         guard compress(data, step, filter, request) else { return nil }
         filter.pointee.hasUnflushedData = step == .process && (filter.pointee.hasUnflushedData || !data.isEmpty)

@@ -138,7 +138,8 @@ extension Worker where E: ~Copyable {
     mutating func handleClientHalfClose(_ slot: ConnectionSlot) {
         let client = clients[slot]
         guard let request = request(on: client), !request.pointee.exchange.isTunnel, !request.pointee.isTCP,
-            !tables.current.pointee.clients.mayHalfClose, !request.pointee.outlivesClient
+            !tables.current.pointee.clients.mayHalfClose, !request.pointee.isStartingScript,
+            !request.pointee.exchange.outlivesClient
         else { return }
         handleEvent(.clientLost, request)
     }

@@ -5,9 +5,7 @@ import Posix
 extension Worker where E: ~Copyable {
     mutating func sendLocalResponse(_ request: UnsafeMutablePointer<Request>) {
         let (localResponse, client) = (request.pointee.exchange.localResponse, clients[request.pointee.client])
-        let responseFraming = client.pointee.session.respondLocally(
-            isRequestRead: request.pointee.exchange.requestEnded,
-            hasInterim: request.pointee.exchange.interimResponses > 0)
+        let responseFraming = client.pointee.session.respondLocally(in: request.pointee.exchange)
         counters.pointee.countResponse(status: localResponse.status)
         request.pointee.response.status = localResponse.status
         request.pointee.response.isEnded = true

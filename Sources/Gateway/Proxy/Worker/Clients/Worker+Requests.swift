@@ -89,7 +89,6 @@ extension Worker where E: ~Copyable {
         request.pointee.receivedBytes = client.pointee.receivedBytes
         client.pointee.receivedBytes = 0
         request.pointee.body.decoder = BodyDecoder(head.traits.framing)
-        request.pointee.body.isRead = head.traits.framing.isEmpty
         let trustedField = resolveClientAddress(head, request, bytes)
         var trace = RequestTraceContext.decide(
             head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: trustedField != nil, &traceRandom)
@@ -127,7 +126,7 @@ extension Worker where E: ~Copyable {
         }
         detectGRPCAndArmTimeout(head, request, bytes)
         let rest = UnsafeMutableRawBufferPointer(rebasing: received[head.byteCount...])
-        if request.pointee.body.isRead { engine.unread(slot, UnsafeRawBufferPointer(rest)) }
+        if request.pointee.exchange.requestEnded { engine.unread(slot, UnsafeRawBufferPointer(rest)) }
         recorder.startLogEntry(of: request, parsed, fields)
         if let rejection { return respondWithoutBackend(rejection, parsed, request) }
         processRequest(parsed, request, plan, rest: rest)
@@ -181,16 +180,18 @@ extension Worker where E: ~Copyable {
         if request.pointee.upstreamNeedsVariables, request.pointee.variables == nil, !saveVariables(parsed, request) {
             return respondWithoutBackend(.invalidRequest(.headTooLarge), parsed, request)
         }
-        if !request.pointee.body.isRead,
+        if !request.pointee.exchange.requestEnded,
             let medium = request.pointee.bodyMedium(parsed, fields, arrivedBytes: rest.count, bodyBuffers.storage)
         {
             return startBufferingRequest(parsed, request, for: upstream, in: medium, rest: rest)
         }
-        if request.pointee.body.isRead, !sendContinueIfExpected(request) { return handleEvent(.clientLost, request) }
+        if request.pointee.exchange.requestEnded, !sendContinueIfExpected(request) {
+            return handleEvent(.clientLost, request)
+        }
         var actions = ExchangeActions.connect
         if !buildBackendRequest(parsed, request, plan, for: upstream) {
             actions = request.pointee.exchange.handle(.invalidRequest(.headTooLarge))
-        } else if !request.pointee.body.isRead, !rest.isEmpty {
+        } else if !request.pointee.exchange.requestEnded, !rest.isEmpty {
             actions = bufferEarlyBody(request, rest, actions)
         }
         if let plan, plan.pointee.features.contains(.mirror), !parsed.head.traits.wantsUpgrade {

@@ -36,9 +36,8 @@ extension Worker where E: ~Copyable {
         {
             startBodyFilter(by: plan, &head, UnsafeRawBufferPointer(bytes), firstBodyPart, request)
         }
-        let awaitsBody: Bool = request.pointee.mayInviteRestOfBody && uploadProgress(slot, request) == .pending
         let client = clients[request.pointee.client]
-        let responseFraming = client.pointee.decideResponseFraming(head.traits, actions, request, awaitsBody)
+        let responseFraming = client.pointee.decideResponseFraming(head.traits, actions, request)
         guard
             let written = writeResponseHead(
                 head, of: UnsafeRawBufferPointer(bytes), in: buffer, responseFraming, request)
@@ -151,7 +150,7 @@ extension Worker where E: ~Copyable {
         let outcome = message.isEmpty ? .done : send(message, to: request)
         if case .failed = outcome { return handleEvent(.clientLost, request) }
         if progress.isComplete {
-            return handleResponseEnd(slot, request, isClean: isReusable(slot, after: progress, of: bytes))
+            return handleResponseEnd(.responseEnd(isClean: isReusable(slot, after: progress, of: bytes)), request)
         }
         // The trailer section is only decoded once it is complete, so put back a partial one.
         let isTrailerIncomplete = progress.consumed < bytes.count
@@ -210,7 +209,8 @@ extension Worker where E: ~Copyable {
         let request = requests[connection.pointee.request]
         endSplice(after: connection.pointee.spliceLength, connection)
         request.pointee.response.isEnded = true
-        handleResponseEnd(slot, request, isClean: !connection.pointee.isSendBroken && engine.unsentBytes(slot) == 0)
+        let isClean: Bool = !connection.pointee.isSendBroken && engine.unsentBytes(slot) == 0
+        handleResponseEnd(.responseEnd(isClean: isClean), request)
     }
 
     mutating func endSplice(after count: UInt64, _ connection: UnsafeMutablePointer<BackendConnection>) {
@@ -286,7 +286,7 @@ extension Worker where E: ~Copyable {
             continueTunnel(slot, request, isBulk: true)
         } else if connection.pointee.awaitsHead {
             updateResponseTimer(slot, connection, request)
-            if !request.pointee.body.isRead { continueRequestBody(request) }
+            if !request.pointee.exchange.requestEnded { continueRequestBody(request) }
             engine.receive(slot, limit: ReceiveBufferLayout.capacity)
         } else {
             continueResponseBody(slot, connection, request)

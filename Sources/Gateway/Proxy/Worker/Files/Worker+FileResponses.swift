@@ -54,7 +54,7 @@ extension Worker where E: ~Copyable {
         counters.pointee.countResponse(status: status)
         request.pointee.response.status = status
         let responseFraming = clients[request.pointee.client].pointee.session.forward(
-            head.traits.framing, to: traits, isRequestRead: request.pointee.exchange.requestEnded)
+            head.traits.framing, in: &request.pointee.exchange)
         request.pointee.response.framing = responseFraming.framing
         return writeResponseHead(head, of: source, in: .scratch, responseFraming, request)
     }

@@ -42,7 +42,7 @@ extension Worker where E: ~Copyable {
         }
         buffers.append(UnsafeRawBufferPointer(rebasing: parsed.bytes[..<head.byteCount]), to: &buffer)
         request.pointee.replayBuffer = buffer
-        if !request.pointee.body.isRead { engine.unread(request.pointee.client, rest) }
+        if !request.pointee.exchange.requestEnded { engine.unread(request.pointee.client, rest) }
     }
 
     /// Returns the request that a handle refers to, or nil if it has been resumed or has ended.

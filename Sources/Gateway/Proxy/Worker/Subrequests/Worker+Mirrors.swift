@@ -10,7 +10,8 @@ extension Worker where E: ~Copyable {
     @inline(never)
     mutating func startMirror(_ request: UnsafeMutablePointer<Request>) {
         // A rejected body can count as read although it is not in the replay buffer.
-        guard request.pointee.body.isRead || request.pointee.replayBuffer.isEmpty, !request.pointee.exchange.isFinished
+        guard request.pointee.exchange.requestEnded || request.pointee.replayBuffer.isEmpty,
+            !request.pointee.exchange.isFinished
         else { return }
         request.pointee.isMirrorPending = false
         guard let mirror = request.pointee.plan?.pointee.mirror?.pointee, random.below(100) < mirror.percent else {

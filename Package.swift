@@ -62,7 +62,7 @@ let selfContained: [LinkerSetting] = [
 
 let gatewayModules: [Target.Dependency] = ["HTTP", "Model", "Proxy", "Configuration", "State", "Control", "Admin"]
 
-let simulations: [Target.Dependency] = ["Simulation", "FailoverSimulation"]
+let simulations: [Target.Dependency] = ["Simulation", "FailoverSimulation", "UploadSimulation"]
 
 let gatewayTestSupport: [Target.Dependency] = [
     "AllocationCounter", "CCompression", "CLinux", "CNGHTTP2", "COpenSSL", "NameServer", "Ports", "Posix", "Raft",
@@ -145,6 +145,9 @@ let package = Package(
             name: "FailoverSimulation", dependencies: ["Simulation", "VirtualIP", "Raft", "Posix"],
             path: "Tests/Simulation/Failover",
             swiftSettings: strict),
+        .target(
+            name: "UploadSimulation", dependencies: ["Simulation", "HTTP", "Posix"],
+            path: "Tests/Simulation/Uploads", swiftSettings: strict),
         .executableTarget(
             name: "soak", dependencies: simulations + ["Posix"], path: "Tests/Simulation/Soak",
             swiftSettings: strict),

@@ -2,6 +2,7 @@ import FailoverSimulation
 import Glibc
 import Posix
 import Simulation
+import UploadSimulation
 
 /// Runs a simulation for consecutive seeds. At the first violation, it prints a transcript and the seed and exits with
 /// status 1. A seed always reproduces the same run. It also fails if too many clients hang with an excuse.
@@ -69,6 +70,7 @@ enum Soak {
                 case ("--scenario", _) where text == "lone": scenario = LoneScenario.run
                 case ("--scenario", _) where text == "slowdown": scenario = SlowdownScenario.run
                 case ("--scenario", _) where text == "long-lease": scenario = LongLeaseScenario.run(seed:)
+                case ("--scenario", _) where text == "uploads": scenario = UploadScenario.run(seed:)
                 case ("--first", let number?): first = number
                 case ("--seeds", let number?): seeds = number
                 case ("--seconds", let number?): seconds = Double(number)

@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import Raft
 import Simulation
+import UploadSimulation
 
 /// Runs each mutant's simulation against it, and prints the seed that caught it. This file is compiled only in the
 /// generated mutants package.
@@ -63,6 +64,8 @@ enum Hunt {
             return nil
         } catch { return "\(error)" }
     }
+
+    static func uploads(_ seed: UInt64) -> String? { UploadScenario.run(seed: seed).violation }
 
     static func spread(_ seed: UInt64) -> String? { SpreadScenario.run(seed: seed, recovers: false).violation }
 

@@ -80,7 +80,7 @@ struct ConsensusProblemMonitor {
         let subject: String = "\(ConsensusProblem.subjectPrefix)node \(peer.id)"
         let effect: String = "it cannot vote and receives no changes"
         if peer.isOutdated {
-            let summary: String = InboundRefusal.outdated.reason(for: peer.id)
+            let summary: String = PeerRefusal.outdated(peer.id).text
             return ConsensusProblem(
                 subject: subject, summary: summary, effect: "the node at \(peer.address) is refused, so \(effect)")
         }

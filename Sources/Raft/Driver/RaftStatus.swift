@@ -21,7 +21,7 @@ package struct RaftStatus: Sendable {
         /// full.
         package var framesDropped: UInt64
         /// The reason why this node refuses the peer or the peer refuses this node, or nil if neither does.
-        package var refusal: String?
+        package var refusal: PeerRefusal?
         /// Whether this node has dialed the peer without TLS.
         package var usesPlaintext: Bool
         /// Whether this node refuses the peer because the peer's data directory was rolled back.

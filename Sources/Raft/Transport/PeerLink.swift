@@ -15,9 +15,9 @@ final class PeerLink {
     /// Whether the newest status data that this node published with `publish(info:)` has yet to be sent to this peer.
     var needsInfo = false
     /// The reason why an outbound connection to the peer was refused, or nil once one is accepted.
-    var outboundRefusal: String?
+    var outboundRefusal: PeerRefusal?
     /// The reason why this node refuses the peer's inbound connections, or nil once it accepts one.
-    var inboundRefusal: InboundRefusal?
+    var inboundRefusal: PeerRefusal?
     /// The inbound control connection that was admitted last, and the start of the process that dialed it.
     var inboundControl: (token: UInt64, start: NodeStartHistory.Start?)?
     /// The time at which the outbound control connection to the peer, which carries heartbeats and votes, was last

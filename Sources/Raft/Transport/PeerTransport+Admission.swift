@@ -43,13 +43,13 @@ extension PeerTransport {
 
     /// Closes all connections in both directions. `dial` opens none until the peer returns with another version.
     private func refuseOutdated(_ peer: NodeID, _ link: PeerLink, at now: Instant) {
-        link.inboundRefusal = .outdated
+        link.inboundRefusal = .outdated(peer)
         link.outboundRefusal = nil
         for connection in connections.values.filter({ $0.hasPeer(peer) }) {
             if connection.isDialed {
                 removeConnection(connection.token)
             } else {
-                refuse(connection, InboundRefusal.outdated.reason(for: peer), at: now)
+                refuse(connection, .outdated(peer), at: now)
             }
         }
         link.control.recordRefusal(at: now)
@@ -84,8 +84,8 @@ extension PeerTransport {
         case .known: break
         case .updated: events.append(.peerStartsChanged(peerStarts))
         case .rolledBack:
-            link.inboundRefusal = .rolledBack
-            refuse(connection, InboundRefusal.rolledBack.reason(for: peer), at: now)
+            link.inboundRefusal = .rolledBack(peer)
+            refuse(connection, .rolledBack(peer), at: now)
             if let logEnd = message.logEnd { events.append(.rolledBack(peer, logEnd: logEnd)) }
             return
         }

@@ -7,7 +7,7 @@ import TLS
 extension PeerTransport {
     func dial(_ peer: NodeID, _ lane: RaftMessage.Lane, at now: Instant) {
         guard let link = links[peer] else { return }
-        if link.inboundRefusal == .outdated { return link[lane].recordRefusal(at: now) }
+        if link.inboundRefusal?.cause == .outdated { return link[lane].recordRefusal(at: now) }
         if link.selector.startLookup(at: now), !resolve(link.address) { link.selector.recordAnswer([], at: now) }
         guard let address = link.selector.addressToDial(at: now) else { return link[lane].recordLoss(at: now) }
         let session: InMemoryTLSConnection?
@@ -152,10 +152,5 @@ extension PeerTransport {
     static func mismatchReason(_ peer: NodeID) -> String {
         "node \(peer) has a different data directory than when it first connected, so it may have lost votes and "
             + "entries; remove it from the cluster and add it again with a new id and an empty data directory"
-    }
-
-    /// A refusal has no code, so a node recognizes its rollback by these words. Version 0.4.0 uses them too.
-    static func rollbackVerdict(_ node: NodeID) -> String {
-        "the data directory of node \(node) was rolled back to an older copy"
     }
 }

@@ -49,22 +49,19 @@ extension PeerTransport {
         if connections[connection.token] != nil { flush(connection, at: now) }
     }
 
-    private func certificateProblem(of connection: PeerConnection, claiming node: NodeID) -> String? {
+    private func certificateProblem(of connection: PeerConnection, claiming node: NodeID) -> PeerRefusal? {
         let name = CertificateNodeName(cluster: local.cluster.name, node: node.number)
         if connection.isCertified(as: name) { return nil }
         let found = connection.certificateURIs
-        return "its certificate is for \(found.isEmpty ? "no node" : found), not for \(name.uri)"
+        return PeerRefusal("its certificate is for \(found.isEmpty ? "no node" : found), not for \(name.uri)")
     }
 
-    private func keyProblem(of connection: PeerConnection, claiming node: NodeID) -> String? {
+    private func keyProblem(of connection: PeerConnection, claiming node: NodeID) -> PeerRefusal? {
         if hasTrustedKey(connection, of: node) { return nil }
-        if policy.keys?[node] != nil {
-            return "its key is not the one that the cluster knows for node \(node); if the cluster was restored there, "
-                + "node \(local.id) must join it again with --rejoin"
-        }
-        return
-            "node \(local.id) \(JoinGracePeriod.phrase) node \(node) has joined; if this lasts, start or upgrade a "
-            + "member that both know, or replace node \(local.id)"
+        if policy.keys?[node] == nil { return .unknownJoiner(node, on: local.id) }
+        return PeerRefusal(
+            "its key is not the one that the cluster knows for node \(node); if the cluster was restored there, "
+                + "node \(local.id) must join it again with --rejoin")
     }
 
     private func refuse(_ connection: PeerConnection, _ error: TLSError, at now: Instant) {
@@ -109,21 +106,26 @@ extension PeerTransport {
         }
     }
 
-    /// Logs `reason`, sends it to the remote node if the connection is inbound, and closes the connection.
     func refuse(_ connection: PeerConnection, _ reason: String, at now: Instant) {
+        refuse(connection, PeerRefusal(reason), at: now)
+    }
+
+    /// Logs the refusal, sends it to the remote node if the connection is inbound, and closes the connection.
+    func refuse(_ connection: PeerConnection, _ refusal: PeerRefusal, at now: Instant) {
+        let reason: String = refusal.text
         warnThrottled(
             "refuse \(connection.address.ip) \(reason)", at: now, "raft: \(connection.address) refused: \(reason)")
         if !connection.isDialed { connection.sendFinalFrame(.refusal(reason)) }
         removeConnection(connection.token)
         if case .dialed(let peer, let lane) = connection.purpose {
-            recordRefusal(peer, lane, at: connection.address, "this node refuses it: \(reason)", now)
+            recordRefusal(peer, lane, at: connection.address, refusal, now)
         }
     }
 
     private func recordRefusal(
-        _ peer: NodeID, _ lane: RaftMessage.Lane, at address: SocketAddress, _ reason: String, _ now: Instant
+        _ peer: NodeID, _ lane: RaftMessage.Lane, at address: SocketAddress, _ refusal: PeerRefusal, _ now: Instant
     ) {
-        links[peer]!.outboundRefusal = reason
+        links[peer]!.outboundRefusal = refusal
         links[peer]!.selector.recordRefusal(at: address)
         links[peer]![lane].recordRefusal(at: now)
     }
@@ -139,7 +141,7 @@ extension PeerTransport {
                 "refused by \(peer) \(reason)", at: now,
                 "raft: node \(peer) at \(connection.address) refuses this node: \(reason)")
             removeConnection(connection.token)
-            recordRefusal(peer, lane, at: connection.address, "it refuses this node: \(reason)", now)
+            recordRefusal(peer, lane, at: connection.address, PeerRefusal(received: reason, by: local.id), now)
         case (.removed, .dialed(let peer, let lane), .handshake):
             removeConnection(connection.token)
             links[peer]![lane].recordRefusal(at: now)
@@ -180,7 +182,7 @@ extension PeerTransport {
             return refuse(connection, problem, at: now)
         }
         if let problem = refusalReason(for: hello, from: remote) {
-            links[hello.from]?.inboundRefusal = .hello(problem: problem)
+            links[hello.from]?.inboundRefusal = PeerRefusal(problem)
             return refuse(connection, problem, at: now)
         }
         adoptIncarnation(remote.incarnationState)

@@ -345,14 +345,12 @@ package final class PeerTransport {
         links[peer]?.inboundRefusal = nil
     }
 
-    private func isRolledBack(_ peer: NodeID) -> Bool { links[peer]?.inboundRefusal == .rolledBack }
+    private func isRolledBack(_ peer: NodeID) -> Bool { links[peer]?.inboundRefusal?.cause == .rolledBack }
 
     /// The peers that refuse this node because its data directory was rolled back.
     var rollbackReporters: [NodeID] { links.compactMap { reportsRollback($0.value) ? $0.key : nil } }
 
-    private func reportsRollback(_ link: PeerLink) -> Bool {
-        link.outboundRefusal?.contains(Self.rollbackVerdict(local.id)) == true
-    }
+    private func reportsRollback(_ link: PeerLink) -> Bool { link.outboundRefusal?.cause == .rolledBack }
 
     package func drainEvents() -> [Event] {
         if events.isEmpty { return [] }
@@ -369,7 +367,7 @@ package final class PeerTransport {
         package var lastReceived: Instant?
         package var framesDropped: UInt64
         /// The reason why this node refuses the peer or the peer refuses this node, or nil if neither does.
-        package var refusal: String?
+        package var refusal: PeerRefusal?
         /// Whether small packets reach the peer but large ones do not, which suggests an MTU problem.
         package var losesLargePackets: Bool
         package var missesReports: Bool
@@ -389,11 +387,10 @@ package final class PeerTransport {
     package func peers(at now: Instant) -> [PeerState] {
         links.keys.sorted().map { id in
             let link = links[id]!
-            let refusal: String? = link.inboundRefusal.map { "this node refuses it: \($0.reason(for: id))" }
             return PeerState(
                 id: id, address: link.address, resolved: link.resolved,
                 isConnected: link.control.openToken != nil, lastReceived: link.packetLoss.lastActivity,
-                framesDropped: link.framesDropped, refusal: refusal ?? link.outboundRefusal,
+                framesDropped: link.framesDropped, refusal: link.inboundRefusal ?? link.outboundRefusal,
                 losesLargePackets: link.packetLoss.losesLargePackets(at: now),
                 missesReports: link.packetLoss.missesReports(at: now),
                 stallsHandshakes: link.packetLoss.stallsHandshakes(at: now),
@@ -401,7 +398,7 @@ package final class PeerTransport {
                     token.flatMap { connections[$0] }?.usesTLS == false
                 }, clone: link.clones.clone(at: now),
                 isRolledBack: isRolledBack(id), reportsRollback: reportsRollback(link),
-                isOutdated: link.inboundRefusal == .outdated)
+                isOutdated: link.inboundRefusal?.cause == .outdated)
         }
     }
 

@@ -331,13 +331,13 @@ struct PeerTransportTests {
         let two = try TransportNode(2, certificate: Self.makeCertificate(2, by: authority, trusting: authority))
         exchangeAddresses(one, two)
         let isRefused = {
-            [one, two].allSatisfy { $0.transport.peers(at: .now())[0].refusal?.contains("its key") == true }
+            [one, two].allSatisfy { $0.transport.peers(at: .now())[0].refusal?.text.contains("its key") == true }
         }
         #expect(try run(one, two, until: isRefused))
         #expect(!one.isConnected(to: 2) && !two.isConnected(to: 1))
         // A node from before a restore sees the same refusal, and needs a way out.
         let refusal = try #require(one.transport.peers(at: .now())[0].refusal)
-        #expect(refusal.contains("node 1 must join it again with --rejoin"))
+        #expect(refusal.text.contains("node 1 must join it again with --rejoin"))
     }
 
     /// The peer presents a certificate from another CA, for another node or for another cluster, or none at all.

@@ -106,7 +106,7 @@ struct UnauthenticatedConnectionTests {
         let knownStarts = makePeerStarts(of: NodeStartHistory(marks: [1, 2]))
         let older = try TransportNode(1, registry: registry, peerStarts: knownStarts)
         #expect(try !connects(older, TransportNode(2, starts: NodeStartHistory(marks: [1, 7]))))
-        #expect(older.transport.peers(at: .now())[0].refusal?.contains("rolled back to an older copy") == true)
+        #expect(older.transport.peers(at: .now())[0].refusal?.text.contains("rolled back to an older copy") == true)
         let same = try TransportNode(1, registry: registry, peerStarts: knownStarts)
         #expect(try connects(same, TransportNode(2, starts: NodeStartHistory(marks: [1, 2, 3]))))
         #expect(same.transport.peerStarts.nodes[NodeID(2)]?.start == .init(number: 3, mark: 3))

@@ -61,9 +61,9 @@ struct RequiredAccess {
             guard isLockedOut else { continue }
             reader.inside(key: "routes") { reader in
                 reader.inside(index: index) { reader in
-                    reader.warn(
+                    reader.warnOfLockOut(
                         at: node.offset,
-                        "\(ConfigurationProblem.admitsNobody), because no client passes both the route and each required policy",
+                        "admits nobody, because no client passes both the route and each required policy",
                         "set allow: [] or consumers: [] on the route, so that the policies alone decide")
                 }
             }
@@ -137,9 +137,9 @@ struct RequiredAccess {
             auth.content = .array(common)
             return RouteInheritance.merged([JSON5Member(implied: "auth", auth)], over: result)
         }
-        reader.warn(
+        reader.warnOfLockOut(
             at: route.offset,
-            "\(ConfigurationProblem.admitsNobody), because no auth method suits both the route and each required policy",
+            "admits nobody, because no auth method suits both the route and each required policy",
             "give their auth lists a method in common")
         let everybody = ["0.0.0.0/1", "128.0.0.0/1", "::/1", "8000::/1"].map {
             JSON5Value(content: .string($0), offset: route.offset, end: route.end)
@@ -149,13 +149,6 @@ struct RequiredAccess {
             [JSON5Member(implied: "deny", deny), JSON5Member(implied: "auth", auth)],
             over: result.filter { $0.key != "allow" })
     }
-}
-
-extension ConfigurationProblem {
-    static let admitsNobody: String = "admits nobody"
-
-    /// Whether this warning is about a route whose access rules exclude each other.
-    package var isLockOut: Bool { message.hasPrefix(Self.admitsNobody) }
 }
 
 extension JSON5Value {

@@ -27,9 +27,9 @@ struct RequiredCORS {
                     ?? ""
             }
             if common.isEmpty {
-                reader.warn(
+                reader.warnOfLockOut(
                     at: own.offset,
-                    "\(ConfigurationProblem.admitsNobody) from other origins, because a required policy allows none of its cors.\(key)",
+                    "admits nobody from other origins, because a required policy allows none of its cors.\(key)",
                     "remove cors from the route, so that the policy alone decides")
                 let origin = JSON5Value(content: .string(Self.unusedOrigin), offset: own.offset, end: own.end)
                 return result.setting("origins", to: .array([origin]))

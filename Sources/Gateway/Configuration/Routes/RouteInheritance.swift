@@ -247,9 +247,9 @@ extension Schema where Value == Route {
                 }
                 guard let list else { return nil }
                 if !route.behavior.allow.isEmpty, route.behavior.allow.allSatisfy(Set(list).contains) {
-                    reader.warn(
+                    reader.warnOfLockOut(
                         at: node.offset,
-                        "\(ConfigurationProblem.admitsNobody), because the inherited deny has all of allow",
+                        "admits nobody, because the inherited deny has all of allow",
                         "give the route a policy with deny: []")
                 }
                 // The outermost list ends up in `deny`, where it is comparable with that of routes that add nothing.

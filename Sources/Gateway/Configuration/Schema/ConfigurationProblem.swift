@@ -12,6 +12,8 @@ package struct ConfigurationProblem: Equatable, Sendable, CustomStringConvertibl
     package var message: String
     /// Describes a valid value or tells the user how to fix the problem.
     package var hint: String
+    /// Whether this warning is about a route whose access rules exclude each other.
+    package var isLockOut: Bool = false
 
     static func isBefore(_ one: ConfigurationProblem, _ other: ConfigurationProblem) -> Bool {
         (one.line, one.column) < (other.line, other.column)

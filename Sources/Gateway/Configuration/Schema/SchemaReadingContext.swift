@@ -133,6 +133,12 @@ struct SchemaReadingContext {
         warningsByOffset[offset] = source.problem(at: offset, path: displayPath(of: path), message: message, hint: hint)
     }
 
+    mutating func warnOfLockOut(at offset: Int, _ message: String, _ hint: String) {
+        guard warningsByOffset[offset] == nil else { return }
+        warn(at: offset, message, hint)
+        warningsByOffset[offset]?.isLockOut = true
+    }
+
     var warnings: [ConfigurationProblem] { warningsByOffset.values.sorted(by: ConfigurationProblem.isBefore) }
 
     /// Records that the value at the current key path can only be applied once all nodes support feature level `level`.

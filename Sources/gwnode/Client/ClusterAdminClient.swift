@@ -219,9 +219,7 @@ package struct ClusterAdminClient: Sendable {
         do { return try wait(timeout) { status in !status.nodes.contains { $0.id == id } } } catch {
             // A command on the removed node learns of its success when the node has stopped, or its certificate is refused.
             if isResponder, error.code == .unreachable { return true }
-            guard error.lines.contains(where: { $0.contains(AdminAccessControl.refusal(ofRemovedNode: id)) }) else {
-                throw error
-            }
+            guard error.rejection == .removedNode(id) else { throw error }
             return true
         }
     }
@@ -283,7 +281,9 @@ package struct ClusterAdminClient: Sendable {
             return CommandError(code, "\(address) responded with HTTP status \(response.status) and no reason")
         }
         let retryHint = problem.retryable == true ? " (try again)" : ""
-        return CommandError(code, lines: problem.problems ?? ["\(address): \(problem.line)\(retryHint)"])
+        return CommandError(
+            code, lines: problem.problems ?? ["\(address): \(problem.line)\(retryHint)"],
+            rejection: RejectionCause(detail: problem.detail, problems: problem.problems ?? []))
     }
 }
 

@@ -129,7 +129,7 @@ extension ClusterAdminClient {
         do {
             return try send(expecting: PartsDocument.self, .get("/v1/config/parts", query, consistency))
         } catch {
-            guard error.lines.contains(where: { $0.contains("no such path") }) else { throw error }
+            guard error.rejection == .noSuchPath else { throw error }
             throw CommandError(.failure, "this node's version of gwnode has no parts; upgrade all nodes first")
         }
     }

@@ -116,8 +116,7 @@ struct ConfigApplyCommand: Command {
         do {
             try options.submit(request, as: "Apply \(files.map(\.displayName).joined(separator: ", "))", client)
         } catch {
-            let lacksListeners = error.lines.contains { $0.contains(": listeners: missing") }
-            guard lacksListeners, input.paths.count == 1 else { throw error }
+            guard error.rejection == .missingListeners, input.paths.count == 1 else { throw error }
             throw CommandError(error.code, lines: error.lines + ["if this file is a part, add --part NAME"])
         }
     }

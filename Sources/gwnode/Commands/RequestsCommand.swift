@@ -92,7 +92,7 @@ struct RequestsCommand: Command {
                 nodes.swapAt(0, index)
                 return document
             } catch {
-                if error.lines.contains(where: { $0.contains("no such path") }) { continue }
+                if error.rejection == .noSuchPath { continue }
                 guard error.code == .unreachable || error.code == .noQuorum else { throw error }
                 failure = error
             }

@@ -71,8 +71,7 @@ package struct AdminAccessControl: Sendable {
     private func authenticate(_ request: AdminRequest, at now: WallTime) throws(Rejection) -> AdminPrincipal {
         if case .node(let name) = request.certificate, services.isRemoved(NodeID(name.node)) {
             throw ParsedAdminOperation.rejection(
-                403, Self.refusal(ofRemovedNode: name.node),
-                "use that of a member or an operator")
+                403, RejectionCause.removedNode(name.node).text, "use that of a member or an operator")
         }
         let unrestricted = AdminPrincipal(author: request.author, grant: .role(.admin))
         let authorization = request.fields.authorization
@@ -106,10 +105,6 @@ package struct AdminAccessControl: Sendable {
             throw Self.unauthorized("the token \(token.name) expired at \(expiry)", hint)
         }
         return token
-    }
-
-    package static func refusal(ofRemovedNode id: UInt64) -> String {
-        "this is the certificate of node \(id), which was removed from the cluster"
     }
 
     private static let howToSend =

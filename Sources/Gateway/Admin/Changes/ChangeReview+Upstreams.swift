@@ -22,7 +22,7 @@ extension ChangeReview {
             }
             judgeSelection(of: upstream, among: next.upstreams, states)
             let findings = forecast.findings[upstream.name] ?? []
-            dangers += findings.filter { $0.result.failure == ProbeResult.loopFailure }.map(\.text)
+            dangers += findings.filter(\.result.isLoop).map(\.text)
             // Standbys are expected to fail a check for the primary.
             let hasStandbys = upstream.algorithm == .failover || next.neededUpstreams.contains(upstream.name)
             if hasStandbys, forecast.willServe(upstream.name) { continue }

@@ -9,8 +9,8 @@ package struct ProbeResult: Codable, Equatable, Sendable {
     /// Only 0.4.0 reads this, and it refuses a result without it.
     package var isIrreversible: Bool? = false
 
-    /// Only the node whose address it is can tell, so other nodes pass such a backend.
-    package static let loopFailure: String = "it is the gateway itself"
+    /// A result has no code for this failure, so nodes of version 0.4.0 send and recognize the same text.
+    private static let loopFailure: String = "it is the gateway itself"
     private static let maxFailureBytes = 400
 
     package static func subject(ofDirectory root: String) -> String { "directory \(root)" }
@@ -20,6 +20,13 @@ package struct ProbeResult: Codable, Equatable, Sendable {
         self.upstream = upstream
         self.failure = failure?.truncated(toBytes: Self.maxFailureBytes)
     }
+
+    /// The backend is the gateway itself. Only the node whose address it is can tell, so other nodes pass it.
+    package static func loop(_ backend: String, of upstream: String) -> ProbeResult {
+        ProbeResult(backend, of: upstream, failure: loopFailure)
+    }
+
+    var isLoop: Bool { failure == Self.loopFailure }
 }
 
 /// The results of all nodes, by their names.

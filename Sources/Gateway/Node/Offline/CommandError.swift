@@ -1,3 +1,4 @@
+import Admin
 import Posix
 
 /// The error that ends a command, with the exit code and the message to print.
@@ -5,15 +6,18 @@ package struct CommandError: Error, Equatable, Sendable {
     package var code: ExitCode
     /// The error message for the user, one element per line.
     package var lines: [String]
+    /// Why a node has rejected the request, if that is a cause on which commands act.
+    package var rejection: RejectionCause?
 
     package init(_ code: ExitCode, _ lines: String...) {
         self.code = code
         self.lines = lines
     }
 
-    package init(_ code: ExitCode, lines: [String]) {
+    package init(_ code: ExitCode, lines: [String], rejection: RejectionCause? = nil) {
         self.code = code
         self.lines = lines
+        self.rejection = rejection
     }
 }
 

@@ -23,8 +23,9 @@ struct BackendProbe {
         var configuration = difference.configurations.new
         configuration.upstreams = upstreams(of: Array(plans.prefix(Self.maxBackends))) { results.append($0) }
         configuration = withoutRefusedBackends(configuration) { refused in
-            let reason = refused.reason == .outsideGrant ? "it is outside the grant" : ProbeResult.loopFailure
-            results.append(ProbeResult("\(refused.key.address)", of: refused.key.upstream, failure: reason))
+            let (backend, upstream): (String, String) = ("\(refused.key.address)", refused.key.upstream)
+            let outside: ProbeResult = ProbeResult(backend, of: upstream, failure: "it is outside the grant")
+            results.append(refused.reason == .outsideGrant ? outside : .loop(backend, of: upstream))
         }
         let (secrets, keyring) = (difference.states.old.secrets, dataPlane.keyring)
         var resolver = SecretResolver { secrets.value(of: $0, keyring) }

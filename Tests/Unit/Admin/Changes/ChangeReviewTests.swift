@@ -371,9 +371,9 @@ private let gatewayFile = """
     }
 
     @Test func aBackendThatOneNodeKnowsAsItselfIsHarmful() throws {
-        let results = ["gw1": nil, "gw2": ProbeResult.loopFailure].mapValues {
-            [ProbeResult("10.0.1.2:80", of: "api", failure: $0)]
-        }
+        let results: [String: [ProbeResult]] = [
+            "gw1": [ProbeResult("10.0.1.2:80", of: "api", failure: nil)], "gw2": [.loop("10.0.1.2:80", of: "api")],
+        ]
         let change = ProposedChange.configuration(try difference("10.0.1.1", "10.0.1.2"), ProbeReport(results: results))
         #expect(ChangeReview(of: change, at: ChangedCluster.time).harms.count == 1)
     }

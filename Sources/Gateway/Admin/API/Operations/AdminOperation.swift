@@ -156,7 +156,8 @@ package enum AdminOperation: String, CaseIterable, Sendable {
             methods += endpoint.method == .get ? [.get, .head] : [endpoint.method]
         }
         if methods.isEmpty {
-            throw ParsedAdminOperation.rejection(404, "no such path", "see GET /v1/openapi.json for all paths")
+            throw ParsedAdminOperation.rejection(
+                404, RejectionCause.noSuchPath.text, "see GET /v1/openapi.json for all paths")
         }
         let allowed = methods.map { "\($0)".uppercased() }.joined(separator: ", ")
         var response = AdminResponse.problem(405, "method not allowed", hint: "use \(allowed)")

@@ -62,7 +62,7 @@ let selfContained: [LinkerSetting] = [
 
 let gatewayModules: [Target.Dependency] = ["HTTP", "Model", "Proxy", "Configuration", "State", "Control", "Admin"]
 
-let simulations: [Target.Dependency] = ["Simulation", "FailoverSimulation", "UploadSimulation"]
+let simulations: [Target.Dependency] = ["Simulation", "FailoverSimulation", "UploadSimulation", "BackendSimulation"]
 
 let gatewayTestSupport: [Target.Dependency] = [
     "AllocationCounter", "CCompression", "CLinux", "CNGHTTP2", "COpenSSL", "NameServer", "Ports", "Posix", "Raft",
@@ -148,6 +148,13 @@ let package = Package(
         .target(
             name: "UploadSimulation", dependencies: ["Simulation", "HTTP", "Posix"],
             path: "Tests/Simulation/Uploads", swiftSettings: strict),
+        .target(
+            name: "BackendSimulation",
+            dependencies: [
+                "Simulation", "Admin", "Configuration", "Control", "HTTP", "Model", "Posix", "Proxy", "Raft", "State",
+                "VirtualIPModel",
+            ],
+            path: "Tests/Simulation/Backends", swiftSettings: strict),
         .executableTarget(
             name: "soak", dependencies: simulations + ["Posix"], path: "Tests/Simulation/Soak",
             swiftSettings: strict),

@@ -1,3 +1,4 @@
+import BackendSimulation
 import FailoverSimulation
 import Glibc
 import Posix
@@ -71,6 +72,7 @@ enum Soak {
                 case ("--scenario", _) where text == "slowdown": scenario = SlowdownScenario.run
                 case ("--scenario", _) where text == "long-lease": scenario = LongLeaseScenario.run(seed:)
                 case ("--scenario", _) where text == "uploads": scenario = UploadScenario.run(seed:)
+                case ("--scenario", _) where text == "backends": scenario = BackendScenario.run(seed:)
                 case ("--first", let number?): first = number
                 case ("--seeds", let number?): seeds = number
                 case ("--seconds", let number?): seconds = Double(number)

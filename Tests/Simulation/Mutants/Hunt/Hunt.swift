@@ -1,3 +1,4 @@
+import BackendSimulation
 import FailoverSimulation
 import Glibc
 import Posix
@@ -66,6 +67,8 @@ enum Hunt {
     }
 
     static func uploads(_ seed: UInt64) -> String? { UploadScenario.run(seed: seed).violation }
+
+    static func backends(_ seed: UInt64) -> String? { BackendScenario.run(seed: seed).violation }
 
     static func spread(_ seed: UInt64) -> String? { SpreadScenario.run(seed: seed, recovers: false).violation }
 

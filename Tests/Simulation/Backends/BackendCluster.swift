@@ -134,7 +134,7 @@ final class BackendCluster {
         if !absent.isEmpty { proposals.append(.removeHealthReports(of: absent, at: .simulated)) }
     }
 
-    private func role(of node: Int) -> FailoverSelector.Standing {
+    private func role(of node: Int) -> FailoverSelector.Role {
         if voters.contains(node) { return node == leader ? .leader : .follower }
         if quorum == .stalled, node == leader { return .soleHolderWithoutLog }
         return .withoutQuorum(holdsAddresses: quorum == .lost(holds: true) && node == leader)

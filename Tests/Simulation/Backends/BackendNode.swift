@@ -13,7 +13,7 @@ final class BackendNode {
     let id: NodeID
     /// The replicated state as this node has last heard it.
     var state: ClusterState
-    private(set) var role: FailoverSelector.Standing = .withoutQuorum(holdsAddresses: false)
+    private(set) var role: FailoverSelector.Role = .withoutQuorum(holdsAddresses: false)
     private(set) var table: RoutingTable?
     /// The cutoffs that the workers have been given.
     private(set) var cutoffs: [BackendKey: TunnelClosingSchedule.Cutoff] = [:]
@@ -25,7 +25,7 @@ final class BackendNode {
     private var reporter: HealthReporter
     private var verdicts: [BackendKey: HealthVerdict] = [:]
     private var selector: FailoverSelector = FailoverSelector()
-    private var availability: BackendAvailability = BackendAvailability()
+    private var standings: BackendStandings = BackendStandings()
     private var closing: TunnelClosingSchedule = TunnelClosingSchedule()
     private var registry: CrossReloadStateRegistry = CrossReloadStateRegistry(roundRobinOffset: 0, workers: 1)
 
@@ -77,25 +77,28 @@ final class BackendNode {
     }
 
     /// Runs one turn of the control thread, and returns its proposals.
-    func control(as role: FailoverSelector.Standing, at now: Instant) -> [ClusterStateCommand] {
+    func control(as role: FailoverSelector.Role, at now: Instant) -> [ClusterStateCommand] {
         self.role = role
-        selector.update(state, local: verdicts, as: role, at: now)
-        let previous: BackendAvailability = availability
-        availability = BackendAvailability(
-            plan.configuration, state.backends, local: verdicts, hasQuorum: isLogCurrent, selected: selector.selected,
-            locality: state.backendLocality)
-        closing.update(
-            plan.configuration, state.backends, availability, local: verdicts, hasQuorum: isLogCurrent,
-            selected: selector.selected, at: now)
+        let previous: BackendStandings = standings
+        judge(after: previous)
+        selector.update(state, standings, as: role, at: now)
+        if selector.selected != previous.selected { judge(after: previous) }
+        closing.update(plan.configuration, standings, at: now)
         newCutoffs = closing.takeChanges(at: now)
         cutoffs.merge(newCutoffs) { $1 }
-        if table == nil || availability.usable != previous.usable {
+        if table == nil || standings.usable != previous.usable {
             let generation: UInt64 = (table?.generation ?? 0) + 1
             table = RoutingTable(
                 plan.configuration, generation: generation, registry: &registry, oldestAdopted: generation, now: now,
-                lastResortBackends: availability.lastResortBackends, isUsable: availability.usable.contains)
+                lastResortBackends: standings.lastResortBackends, isUsable: standings.usable.contains)
         }
         return isLogCurrent ? proposals(at: now) : []
+    }
+
+    private func judge(after previous: BackendStandings) {
+        standings = BackendStandings(
+            plan.configuration, state.backends, own: verdicts, isLogCurrent: isLogCurrent, selected: selector.selected,
+            locality: state.backendLocality, after: previous)
     }
 
     private func proposals(at now: Instant) -> [ClusterStateCommand] {
@@ -124,10 +127,9 @@ final class BackendNode {
             directory: MemberDirectory(node: file, state: state, membership: voters, committed: voters), leader: nil,
             hasQuorum: hasQuorum, isStale: true, localReport: report, lastReports: [:], connected: [], state: state,
             configuration: plan.configuration, localBackends: [:])
-        inputs.isLogStalled = hasQuorum && !isLogCurrent
-        for key in plan.keys {
+        for (key, standing) in standings.all {
             inputs.localBackends[key] = .init(
-                verdict: verdicts[key] ?? .unknown, avoidance: registry.avoidance(key, at: now),
+                standing, avoidance: registry.avoidance(key, at: now),
                 isSelected: selector.selected[key.upstream] == key.address)
         }
         return inputs.documentWithoutProblems().upstreams[0].backends

@@ -318,7 +318,7 @@ package enum ClusterProblemEvaluator {
 
     @Sendable private static func busyBackends(_ status: StatusDocument) -> [Finding] {
         status.upstreams.compactMap { upstream in
-            let busy = upstream.backends.filter { $0.reason.hasPrefix(HealthVerdict.busy.reason) }
+            let busy = upstream.backends.filter(\.isBusy)
             if busy.isEmpty { return nil }
             return Finding(
                 subject: "load on \(upstream.name)", severity: .warning,

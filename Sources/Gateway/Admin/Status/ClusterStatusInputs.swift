@@ -8,17 +8,22 @@ import VirtualIPModel
 package struct ClusterStatusInputs: Sendable {
     /// This node's local view of a backend's health.
     package struct LocalBackend: Sendable {
-        /// The result of this node's own active health checks.
-        package var verdict: HealthVerdict
+        package var standing: BackendStanding
         /// The reason why passive health checking currently avoids the backend, or nil if it does not.
         package var avoidance: BackendAvoidanceReason?
         /// Whether this node has selected the backend in a `failover` upstream.
         package var isSelected: Bool
 
-        package init(verdict: HealthVerdict, avoidance: BackendAvoidanceReason? = nil, isSelected: Bool = false) {
+        package init(_ standing: BackendStanding, avoidance: BackendAvoidanceReason? = nil, isSelected: Bool = false) {
             self.isSelected = isSelected
-            self.verdict = verdict
+            self.standing = standing
             self.avoidance = avoidance
+        }
+
+        /// What this node has against a backend that the status shows as healthy.
+        fileprivate var trouble: String? {
+            guard let own = standing.own, own.status == .down else { return avoidance?.description }
+            return "up for the cluster, unreachable from this node: \(own.reason)"
         }
     }
 
@@ -34,8 +39,6 @@ package struct ClusterStatusInputs: Sendable {
     package var hasQuorum: Bool
     /// Whether the leader's heartbeats arrive. They are small, so they may pass while its reports and entries do not.
     package var hearsLeader: Bool
-    /// Whether the log stores nothing although there is a quorum, so that the replicated health is frozen.
-    package var isLogStalled: Bool = false
     package var isStale: Bool
     /// For each name of ACME that a listed certificate serves too, its expiry in seconds since the Unix epoch.
     package var interimCertificateExpiries: [String: Int] = [:]
@@ -189,7 +192,7 @@ package struct ClusterStatusInputs: Sendable {
 
     private func locallyUnmet(_ rule: AddressRule, _ holder: NodeID?) -> [String] {
         rule.needs.filter { upstream in
-            let verdicts = localBackends.filter { $0.key.upstream == upstream }.map(\.value.verdict.status)
+            let verdicts = localBackends.filter { $0.key.upstream == upstream }.map(\.value.standing.own?.status)
             let concernsThisNode = holder == node || holder == nil && rule.isExclusive
             return concernsThisNode && !verdicts.isEmpty && verdicts.allSatisfy { $0 == .down }
         }
@@ -241,10 +244,15 @@ package struct ClusterStatusInputs: Sendable {
     ) -> StatusDocument.Backend {
         let key = BackendKey(upstream: upstream.name, address: backend.address)
         let record = state.backends[key] ?? ReplicatedBackendState()
-        let (isHealthy, reason) = effectiveHealth(of: key, record, locality)
-        let isSelected =
-            followsCluster(on: key)
-            ? state.selectedBackends[key.upstream] == key.address : localBackends[key]?.isSelected == true
+        let local: LocalBackend? = localBackends[key]
+        // The status is the same on all nodes whose log is current. Any other node shows what it routes by.
+        let isShared: Bool = hasQuorum && local?.standing.isLogCurrent != false
+        let verdict: HealthVerdict =
+            isShared ? record.summaryVerdict(on: key, locality) : local?.standing.verdict ?? .unknown
+        let isHealthy: Bool = verdict.status != .down
+        let copies: String? = isShared && locality.isLocal(key.address) ? describeDownCopies(record) : nil
+        let reason: String = (isHealthy && !verdict.isBusy ? copies ?? local?.trouble : nil) ?? verdict.reason
+        let isSelected = isShared ? state.selectedBackends[key.upstream] == key.address : local?.isSelected == true
         let downOn: [UInt64] = reports.filter { record.verdict(of: $0.node)?.status == .down }.map(\.node.number)
         return StatusDocument.Backend(
             address: backend.address.description, weight: backend.weight, mode: record.mode.rawValue,
@@ -254,7 +262,7 @@ package struct ClusterStatusInputs: Sendable {
             registration: state.registrations.key(of: backend.address, in: upstream.name)?.id,
             selected: upstream.algorithm == .failover ? isSelected : nil,
             lastResort: !isHealthy && servesAsLastResort(key, reports) ? true : nil,
-            downOn: isHealthy && followsCluster(on: key) && !downOn.isEmpty ? downOn.sorted() : nil)
+            downOn: isHealthy && isShared && !downOn.isEmpty ? downOn.sorted() : nil, isBusy: verdict.isBusy)
     }
 
     /// What a standby could reach is of no use to clients, so only the holders count if there are any.
@@ -303,30 +311,6 @@ package struct ClusterStatusInputs: Sendable {
         guard let first = down.first else { return nil }
         let names = down.map { directory[$0.node]?.name ?? "node \($0.node)" }
         return "down on \(names.joined(separator: ", ")): \(first.verdict.reason)"
-    }
-
-    private func followsCluster(on backend: BackendKey) -> Bool {
-        hasQuorum && (!isLogStalled || localBackends[backend] == nil)
-    }
-
-    /// Returns a backend's health according to the cluster's verdict while that is current, and according to this
-    /// node's own verdict otherwise.
-    private func effectiveHealth(of key: BackendKey, _ record: ReplicatedBackendState, _ locality: BackendLocality)
-        -> (isHealthy: Bool, reason: String)
-    {
-        let local = localBackends[key]
-        let localVerdict = local?.verdict ?? .unknown
-        let verdict = followsCluster(on: key) ? record.summaryVerdict(on: key, locality) : localVerdict
-        if verdict.status == .down { return (false, verdict.reason) }
-        if verdict.isBusy { return (true, verdict.reason) }
-        if followsCluster(on: key), locality.isLocal(key.address), let reason = describeDownCopies(record) {
-            return (true, reason)
-        }
-        if localVerdict.status == .down {
-            return (true, "up for the cluster, unreachable from this node: \(localVerdict.reason)")
-        }
-        if let avoidance = local?.avoidance { return (true, "\(avoidance)") }
-        return (true, verdict.reason)
     }
 
     /// The status of each certificate that the cluster obtains through ACME, or nil if there are none.

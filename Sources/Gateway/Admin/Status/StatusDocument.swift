@@ -244,6 +244,12 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var lastResort: Bool?
         /// The running nodes whose checks fail although the backend is healthy. Absent if there are none.
         package var downOn: [UInt64]?
+        /// The node that writes the document derives a problem from this, so it is not encoded.
+        var isBusy: Bool = false
+
+        private enum CodingKeys: CodingKey {
+            case address, weight, mode, healthy, activeRequests, reason, registration, selected, lastResort, downOn
+        }
     }
 
     package var eligibility: LeaderEligibility {

@@ -7,7 +7,7 @@ import State
 /// With a quorum, a node uses the backend that the leader has selected. Without one, it keeps that backend while its own
 /// checks pass, and then chooses another only if exactly one is healthy, because another node may be serving too.
 package struct FailoverSelector: Sendable {
-    package enum Standing: Equatable, Sendable {
+    package enum Role: Equatable, Sendable {
         case leader
         case follower
         case withoutQuorum(holdsAddresses: Bool)
@@ -41,28 +41,35 @@ package struct FailoverSelector: Sendable {
 
     package mutating func record(_ check: EvaluatedProbeResult) { outages[check.backend.upstream]?.record(check) }
 
-    /// - Parameter local: The verdicts of this node's own health checks.
-    package mutating func update(
-        _ state: ClusterState, local: [BackendKey: HealthVerdict], as standing: Standing, at now: Instant
-    ) {
+    package mutating func update(_ state: ClusterState, _ standings: BackendStandings, as role: Role, at now: Instant) {
         selected = [:]
         for upstream in upstreams {
             let agreed = state.selectedBackends[upstream.name]
             if localChoices[upstream.name]?.replaced != agreed { localChoices[upstream.name] = nil }
-            trackOutage(of: upstream, state, local, heedsCluster: standing == .leader || standing == .follower, at: now)
-            switch standing {
+            let current: BackendAddress? = localChoices[upstream.name]?.address ?? agreed
+            let backends: [BackendAddress: BackendStanding] = upstream.backends.reduce(into: [:]) {
+                $0[$1.address] = standings.all[BackendKey(upstream: upstream.name, address: $1.address)]
+            }
+            // A backend that the operator has taken out is not worth waiting for.
+            if let current, backends[current]?.isEnabled == true {
+                outages[upstream.name, default: SharedOutage()].update(
+                    backends, selected: current, in: upstream, at: now)
+            } else {
+                outages[upstream.name] = nil
+            }
+            switch role {
             case .withoutQuorum(let holdsAddresses):
-                selected[upstream.name] = chooseAlone(in: upstream, state, local, as: standing)
+                selected[upstream.name] = chooseAlone(among: backends, of: upstream, replacing: agreed, as: role)
                 if holdsAddresses { localChoices[upstream.name]?.wasServedAlone = true }
             case .soleHolderWithoutLog:
-                selected[upstream.name] = chooseAlone(in: upstream, state, local, as: standing)
+                selected[upstream.name] = chooseAlone(among: backends, of: upstream, replacing: agreed, as: role)
                 localChoices[upstream.name]?.wasServedAlone = true
             case .leader, .follower:
                 // Once there is a quorum again, the choice of the node that served the clients must become the cluster's,
                 // or they would return to the former backend. The choice of a node that was cut off is void.
                 localChoices[upstream.name] = localChoices[upstream.name].flatMap { choice in
                     let key = BackendKey(upstream: upstream.name, address: choice.address)
-                    let hasServed = standing == .leader || choice.wasServedAlone
+                    let hasServed = role == .leader || choice.wasServedAlone
                     return hasServed && state.refusal(toSelect: key) == nil ? choice : nil
                 }
                 selected[upstream.name] = localChoices[upstream.name]?.address ?? agreed
@@ -70,36 +77,16 @@ package struct FailoverSelector: Sendable {
         }
     }
 
-    private mutating func trackOutage(
-        of upstream: Upstream, _ state: ClusterState, _ local: [BackendKey: HealthVerdict], heedsCluster: Bool,
-        at now: Instant
-    ) {
-        func verdicts(on address: BackendAddress) -> [HealthVerdict] {
-            let key: BackendKey = BackendKey(upstream: upstream.name, address: address)
-            let isShared: Bool = heedsCluster && !state.backendLocality.isLocal(address)
-            return [local[key], isShared ? state.backends[key]?.agreedVerdict : nil].compactMap { $0 }
-        }
-        // A backend that the operator has taken out is not worth waiting for.
-        guard let current = localChoices[upstream.name]?.address ?? state.selectedBackends[upstream.name],
-            state.backends[BackendKey(upstream: upstream.name, address: current)]?.mode == .enabled
-        else { return outages[upstream.name] = nil }
-        let all: [BackendAddress: [HealthVerdict]] = Dictionary(
-            upstream.backends.map { ($0.address, verdicts(on: $0.address)) }
-        ) { first, _ in first }
-        outages[upstream.name, default: SharedOutage()].update(all, selected: current, in: upstream, at: now)
-    }
-
     private mutating func chooseAlone(
-        in upstream: Upstream, _ state: ClusterState, _ local: [BackendKey: HealthVerdict], as standing: Standing
+        among backends: [BackendAddress: BackendStanding], of upstream: Upstream, replacing agreed: BackendAddress?,
+        as role: Role
     ) -> BackendAddress? {
-        let enabled = upstream.backendsByPreference.map { BackendKey(upstream: upstream.name, address: $0.address) }
-            .filter { state.backends[$0]?.mode ?? .enabled == .enabled }
-        let healthy = enabled.filter { upstream.health == nil || local[$0]?.status == .up }.map(\.address)
-        let agreed = state.selectedBackends[upstream.name]
+        let enabled = upstream.backendsByPreference.map(\.address).filter { backends[$0]?.isEnabled == true }
+        let healthy = enabled.filter { upstream.health == nil || backends[$0]?.verdict.status == .up }
         if let current = localChoices[upstream.name]?.address ?? agreed, healthy.contains(current) { return current }
-        if case .withoutQuorum = standing, healthy.count > 1 { return nil }
-        guard !healthy.isEmpty, upstream.health == nil || enabled.allSatisfy({ local[$0] != nil }) else { return nil }
-        if outages[upstream.name]?.defers(healthy[0]) == true { return nil }
+        if case .withoutQuorum = role, healthy.count > 1 { return nil }
+        let areChecked: Bool = upstream.health == nil || enabled.allSatisfy { backends[$0]?.own != nil }
+        guard areChecked, !healthy.isEmpty, outages[upstream.name]?.defers(healthy[0]) != true else { return nil }
         localChoices[upstream.name] = healthy[0] == agreed ? nil : LocalChoice(address: healthy[0], replaced: agreed)
         return healthy[0]
     }
@@ -136,12 +123,13 @@ package struct FailoverSelector: Sendable {
             return upstream.health == nil || record?.reports.isEmpty == false
         }
         // Neither their own copies of a local backend nor their firewalls let other nodes take the leader's clients from it.
+        // This takes the leader's replicated verdict, which outlasts a restart.
         func servesLeader(_ address: BackendAddress) -> Bool {
-            guard let leader = state.leader?.node,
-                let record = state.backends[BackendKey(upstream: upstream.name, address: address)],
-                state.backendLocality.isLocal(address) || record.agreedVerdict.mayConcernOneNode
+            guard let record = state.backends[BackendKey(upstream: upstream.name, address: address)],
+                let own = state.leader.flatMap({ record.verdict(of: $0.node) })
             else { return false }
-            return record.mode == .enabled && record.verdict(of: leader)?.status == .up
+            let isLocal: Bool = state.backendLocality.isLocal(address)
+            return BackendStanding(record, own: own, in: upstream, isLocal: isLocal, isLogCurrent: true).isUsed
         }
         if let inherited = state.inheritedSelection(of: upstream.name, among: upstreams) { return inherited }
         if let current, isEligible(current) || servesLeader(current) { return nil }

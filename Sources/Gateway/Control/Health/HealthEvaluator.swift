@@ -13,7 +13,7 @@ package struct HealthEvaluator: Sendable {
     private var opposingStreak = 0
     /// The latest failure of a down backend, if it differs from the reason in the health verdict. It replaces that
     /// reason after `fall` consecutive occurrences, which `candidateStreak` counts.
-    private var candidateReason: HealthProbeResult?
+    private var candidate: HealthVerdict?
     private var candidateStreak = 0
     private var passesSinceBusy: Int = 0
     /// A busy backend passes some of its checks, and other nodes need several to find it up again.
@@ -36,13 +36,13 @@ package struct HealthEvaluator: Sendable {
             opposingStreak = 0
             return status == .down ? updateDownReason(result) : updateBusyState(result)
         }
-        candidateReason = nil
+        candidate = nil
         passesSinceBusy = 0
         opposingStreak += 1
         let contradicts = verdict != nil || wasUp && !isSuccess
         if contradicts && opposingStreak < (isSuccess ? rise : fall) { return false }
         opposingStreak = 0
-        verdict = HealthVerdict(status, reason: result.description)
+        verdict = HealthVerdict(status, after: result)
         return true
     }
 
@@ -52,27 +52,26 @@ package struct HealthEvaluator: Sendable {
         guard verdict?.isBusy == true ? passesSinceBusy >= Self.passesToEndBusyState : result == .busy else {
             return false
         }
-        verdict = HealthVerdict(.up, reason: result.description)
+        verdict = HealthVerdict(.up, after: result)
         return true
     }
 
     /// Records a failure of a backend that is already down, and returns true if the failure becomes the verdict's new
     /// reason.
     private mutating func updateDownReason(_ result: HealthProbeResult) -> Bool {
-        let newVerdict = HealthVerdict(.down, reason: result.description)
+        let newVerdict = HealthVerdict(.down, after: result)
         if newVerdict == verdict {
-            candidateReason = nil
+            candidate = nil
             return false
         }
         // Whether a backend declines decides whether it gets clients, even if its reply has a new text each time.
         let changesUse = newVerdict.isDeclining != verdict?.isDeclining
-        let didDecline = candidateReason.map { HealthVerdict(.down, reason: $0.description).isDeclining }
-        let isRepeated = changesUse ? didDecline == newVerdict.isDeclining : result == candidateReason
+        let isRepeated = changesUse ? candidate?.isDeclining == newVerdict.isDeclining : candidate == newVerdict
         candidateStreak = isRepeated ? candidateStreak + 1 : 1
-        candidateReason = result
+        candidate = newVerdict
         // Such texts would otherwise become a change of the replicated state with every check.
         guard candidateStreak >= (newVerdict.isDeclining && !changesUse ? max(fall, 2) : fall) else { return false }
-        candidateReason = nil
+        candidate = nil
         verdict = newVerdict
         return true
     }

@@ -1,5 +1,6 @@
 import Model
 import Posix
+import State
 
 /// Finds the standbys of one upstream that have failed together with the selected backend, or may have.
 ///
@@ -31,10 +32,10 @@ struct SharedOutage: Sendable {
         if hasPassed { passedAt[address] = check.startedAt }
     }
 
-    /// - Parameter verdicts: This node's and the cluster's verdict on each backend.
     mutating func update(
-        _ verdicts: [BackendAddress: [HealthVerdict]], selected: BackendAddress, in upstream: Upstream, at now: Instant
+        _ backends: [BackendAddress: BackendStanding], selected: BackendAddress, in upstream: Upstream, at now: Instant
     ) {
+        let verdicts: [BackendAddress: [HealthVerdict]] = backends.mapValues { [$0.own, $0.shared].compactMap(\.self) }
         passedAt = passedAt.filter { verdicts[$0.key] != nil }
         failedAt = failedAt.filter { verdicts[$0.key] != nil && upstream.health != nil }
         let down: [BackendAddress] = verdicts.filter { $0.value.contains { $0.status == .down } }.map(\.key)

@@ -25,9 +25,7 @@ package struct TunnelClosingSchedule: Sendable {
     private struct LostBackend: Sendable {
         var since: Instant
         var deadline: Instant
-        var closesWebSockets: Bool
-        var isLastResort: Bool
-        var mayStillServe: Bool
+        var cutoff: Cutoff
     }
 
     private var lost: [BackendKey: LostBackend] = [:]
@@ -49,56 +47,38 @@ package struct TunnelClosingSchedule: Sendable {
         lost.lazy.filter { cutoffs[$0.key] == nil }.map(\.value.deadline).min() ?? .distantFuture
     }
 
-    /// Finds the lost backends. A backend counts as down only by the cluster's verdict, because one node's checks may be
-    /// wrong. Only for a local backend does this node decide.
-    package mutating func update(
-        _ configuration: GatewayConfiguration, _ records: [BackendKey: ReplicatedBackendState],
-        _ availability: BackendAvailability, local: [BackendKey: HealthVerdict], hasQuorum: Bool,
-        selected: [String: BackendAddress], at now: Instant
-    ) {
+    /// Finds the lost backends, including former primaries that `configuration` no longer has.
+    package mutating func update(_ configuration: GatewayConfiguration, _ standings: BackendStandings, at now: Instant)
+    {
         let (previous, previousSelections, previouslyDrained) = (lost, recentSelections, drained)
         let previouslySpared: Set<BackendKey> = sparedLastResorts
         (lost, recentSelections, drained, sparedLastResorts) = ([:], [:], [:], [])
         for upstream in configuration.upstreams {
             guard case .after(let delay) = upstream.tunnelClosing ?? .after(.zero) else { continue }
-            let inUse = selected[upstream.name]
+            let inUse = standings.selected[upstream.name]
             var recent = upstream.algorithm == .failover ? previousSelections[upstream.name] ?? [] : []
             if let inUse, inUse != recent.last { recent = recent.suffix(1) + [inUse] }
             if !recent.isEmpty { recentSelections[upstream.name] = recent }
             let wasDrained = previouslyDrained[upstream.name] ?? []
             for address in wasDrained.union(upstream.backends.map(\.address) + recent) {
                 let key = BackendKey(upstream: upstream.name, address: address)
-                let record = records[key] ?? ReplicatedBackendState()
-                // An election must neither restart the delay nor close the tunnels to a last resort again.
-                let followsLocal = availability.locality.isLocal(address) || !hasQuorum && previous[key] != nil
-                let isDown =
-                    followsLocal ? local[key]?.status == .down : hasQuorum && record.agreedVerdict.status == .down
-                // A drained primary counts too, or its clients would keep writing to it beside its successor.
-                let isReplaced = inUse != nil && inUse != address
-                if inUse != nil, record.mode == .draining || wasDrained.contains(address) && cutoffs[key] == nil {
+                let standing: BackendStanding? = standings.all[key]
+                let isDrained: Bool = standing?.use == .withdrawn(.draining)
+                if inUse != nil, isDrained || wasDrained.contains(address) && cutoffs[key] == nil {
                     drained[upstream.name, default: []].insert(address)
                 }
-                guard isDown || isReplaced || record.mode == .disabled else { continue }
-                let isLastResort = availability.usable.contains(key)
-                // Its clients would only reconnect to it, and it may merely be too slow for its checks.
-                if isLastResort, upstream.tunnelClosing == nil {
-                    if availability.usability(of: key) != .available { sparedLastResorts.insert(key) }
-                    continue
-                }
-                let verdict: HealthVerdict? = followsLocal ? local[key] : record.agreedVerdict
-                let isOnlyDown: Bool = !isReplaced && record.mode != .disabled && upstream.tunnelClosing == nil
-                let mayStillServe: Bool = isOnlyDown && verdict.map(upstream.mayServeSessions) == true
-                // Until a standby is selected, its clients have nowhere else to go.
-                if isOnlyDown, inUse == address, !followsLocal, mayStillServe || verdict?.isUnresponsive == true {
-                    continue
-                }
+                let sessions = standing?.sessions ?? (standings.isReplaced(key) ? .closed : .kept)
+                if sessions == .keptAsLastResort { sparedLastResorts.insert(key) }
+                guard sessions == .closed || sessions == .closedUnlessAlive else { continue }
                 // Another backend has returned from the same outage, so this one is likely to follow.
                 var since: Instant =
                     previous[key]?.since ?? now + (previouslySpared.contains(key) ? upstream.recoveryGrace : .zero)
-                if record.mode == .disabled { since = min(since, now) }
-                lost[key] = LostBackend(
-                    since: since, deadline: since + delay, closesWebSockets: upstream.closesWebSockets,
-                    isLastResort: isLastResort, mayStillServe: mayStillServe)
+                if standing?.use == .withdrawn(.disabled) { since = min(since, now) }
+                // A last resort still gets new tunnels, and those must stay open.
+                let cutoff: Cutoff = Cutoff(
+                    time: standing?.use == .lastResort ? since + delay : .distantFuture,
+                    includesWebSockets: upstream.closesWebSockets, sparesLiveTunnels: sessions == .closedUnlessAlive)
+                lost[key] = LostBackend(since: since, deadline: since + delay, cutoff: cutoff)
             }
         }
         followRenames(in: configuration, after: previousSelections)
@@ -123,12 +103,7 @@ package struct TunnelClosingSchedule: Sendable {
     /// Returns the cutoffs that have changed since the last call.
     package mutating func takeChanges(at now: Instant) -> [BackendKey: Cutoff] {
         let previous = cutoffs
-        cutoffs = lost.filter { $0.value.deadline <= now }.mapValues { backend in
-            // A last resort still gets new tunnels, and those must stay open.
-            Cutoff(
-                time: backend.isLastResort ? backend.deadline : .distantFuture,
-                includesWebSockets: backend.closesWebSockets, sparesLiveTunnels: backend.mayStillServe)
-        }
+        cutoffs = lost.filter { $0.value.deadline <= now }.mapValues(\.cutoff)
         var changes = cutoffs.filter { previous[$0.key] != $0.value }
         for key in previous.keys where cutoffs[key] == nil { changes[key] = Cutoff.none }
         return changes
@@ -155,7 +130,7 @@ package struct TunnelClosingSchedule: Sendable {
         if due.isEmpty { return [:] }
         for backend in due.keys { lost[backend] = nil }
         for backend in configuration.backendKeys { due[backend] = nil }
-        return due.mapValues { Cutoff(time: .distantFuture, includesWebSockets: $0.closesWebSockets) }
+        return due.mapValues { Cutoff(time: .distantFuture, includesWebSockets: $0.cutoff.includesWebSockets) }
     }
 
     /// The cutoffs for a process that will not learn of the next selection, and so cannot trust any primary.
@@ -169,13 +144,5 @@ package struct TunnelClosingSchedule: Sendable {
             }
         }
         return result
-    }
-}
-
-extension Upstream {
-    /// A full backlog, a limit on clients and a graceful stop affect only new connections.
-    fileprivate func mayServeSessions(despite verdict: HealthVerdict) -> Bool {
-        guard let health, health.port == nil else { return false }
-        return verdict.refusesOnlyNewSessions || verdict.isUnresponsive && toleratesLoad && health.probe == .tcp
     }
 }

@@ -24,8 +24,10 @@ package struct UpstreamReachability: Sendable {
             if ignored.contains(backend.upstream) { continue }
             guard selected[backend.upstream] ?? backend.address == backend.address else { continue }
             let isBusy: Bool = record.isBusy
-            let reaching = record.reports.lazy.filter { $0.verdict.status == .up || isBusy && $0.verdict.isTimeout }
-                .map(\.node)
+            let reaching = record.reports.lazy.filter {
+                $0.verdict.status == .up || isBusy && $0.verdict.cause == .silent
+            }
+            .map(\.node)
             upstreams[backend.upstream, default: Nodes()].reporting.formUnion(record.reports.lazy.map(\.node))
             upstreams[backend.upstream, default: Nodes()].reaching.formUnion(reaching)
             if locality.isLocal(backend.address) { upstreams[backend.upstream]?.hasLocalBackend = true }

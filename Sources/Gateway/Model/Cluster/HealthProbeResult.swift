@@ -38,11 +38,9 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     /// This node lacks a secret that the probe must send, so the probe says nothing about the backend.
     case missingSecret
 
-    static let statusPrefix = "status "
-    static let unexpectedReplyPrefix = "unexpected reply"
-    static let timeoutPrefix = "timed out after "
-    static let notServing = "not serving"
-    static let exitStatusPrefix = "exit status "
+    private static let statusPrefix = "status "
+    private static let unexpectedReplyPrefix = "unexpected reply"
+    private static let timeoutPrefix = "timed out after "
     private static let maxQuotedBytes = 100
 
     /// Returns the start of a backend's or a program's text, in a form that is safe to show.
@@ -93,7 +91,33 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The human-readable reason that the status output shows.
+    /// The cause of a result that is a failure.
+    var cause: FailureCause {
+        switch self {
+        case .timedOut: .silent
+        case .failed(ECONNREFUSED), .failed(ECONNRESET), .closedWithoutResponse, .unixConnectFailed(.notListening):
+            .refused
+        case .status(let code, _): .declined(status: code)
+        case .unexpectedReply(let line): FailureCause(reply: line ?? "")
+        case .grpcHealth, .programEnded(.exited, _): .declined(status: nil)
+        default: .other
+        }
+    }
+
+    /// The inverse of `description`, for the formats that carry only that text.
+    static func cause(describedAs text: String) -> FailureCause {
+        func rest(after prefix: String) -> Substring? { text.hasPrefix(prefix) ? text.dropFirst(prefix.count) : nil }
+        if let code = rest(after: statusPrefix) { return .declined(status: Int(code.prefix(while: \.isNumber))) }
+        if let quote = rest(after: unexpectedReplyPrefix) { return FailureCause(reply: String(quote.dropFirst(2))) }
+        if text.hasPrefix("exit status ") { return .declined(status: nil) }
+        if text.hasPrefix(timeoutPrefix) { return .silent }
+        let others: [Self] = [
+            .failed(ECONNREFUSED), .failed(ECONNRESET), .closedWithoutResponse, .grpcHealth(isServing: false),
+        ]
+        return others.first { text.hasPrefix($0.description) }?.cause ?? .other
+    }
+
+    /// The human-readable reason that the status output shows. Other versions derive the cause from its wording.
     package var description: String {
         switch self {
         case .connected: "connected"
@@ -105,7 +129,7 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
         case .missingSecret: "a secret in health.send or health.headers is not available"
         case .loggedIn: "logged in"
         case .programEnded(let termination, let output): termination.description + (output.isEmpty ? "" : ": \(output)")
-        case .grpcHealth(let isServing): isServing ? "serving" : Self.notServing
+        case .grpcHealth(let isServing): isServing ? "serving" : "not serving"
         case .grpcFailed(12): "no gRPC health service"
         case .grpcFailed(5): "gRPC service unknown"
         case .grpcFailed(let status): "gRPC status \(status)"

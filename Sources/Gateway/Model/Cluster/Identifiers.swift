@@ -53,27 +53,41 @@ package enum HealthStatus: String, Hashable, Sendable, CaseIterable {
 
 /// A backend's health status and the reason for it, such as `connect refused` or `status 503`.
 package struct HealthVerdict: Equatable, Sendable {
-    package var status: HealthStatus
+    package let status: HealthStatus
     /// The human-readable reason for the backend's health status, truncated to `GatewayLimits.reasonBytes`.
-    package var reason: String
+    package let reason: String
+    /// Nil unless the backend is down.
+    package private(set) var cause: FailureCause?
 
+    package init(_ status: HealthStatus, after result: HealthProbeResult) {
+        self.status = status
+        reason = result.description.truncated(toBytes: GatewayLimits.reasonBytes)
+        if status == .down { cause = result.cause }
+    }
+
+    /// Decodes a verdict from the log, a snapshot or the status document.
     package init(_ status: HealthStatus, reason: String) {
         self.status = status
         self.reason = reason.truncated(toBytes: GatewayLimits.reasonBytes)
+        if status == .down { cause = HealthProbeResult.cause(describedAs: reason) }
+    }
+
+    /// Compares what is replicated, because a node proposes its verdict until the log has an equal one.
+    package static func == (left: Self, right: Self) -> Bool {
+        left.status == right.status && left.reason == right.reason
     }
 
     package static let unknown = HealthVerdict(.unknown, reason: "not checked")
+    /// The verdict of a node that gets responses for its clients, while its health checks time out.
+    package static let busy: HealthVerdict = HealthVerdict(.up, reason: "busy: serves clients, but checks time out")
+
+    package var isBusy: Bool { self == .busy }
+    package var isUnresponsive: Bool { cause?.isUnresponsive == true }
+    package var isDeclining: Bool { cause?.isUnresponsive == false }
 }
 
 extension String {
     /// This upstream name, truncated to the length that the replicated state can store. A route that gives its backend
     /// as `host:port` creates an upstream of that name, which can be three bytes too long.
     package var storedUpstreamName: String { truncated(toBytes: GatewayLimits.nameBytes) }
-}
-
-extension HealthVerdict {
-    /// The verdict of a node that gets responses for its clients, while its health checks time out.
-    package static let busy: HealthVerdict = HealthVerdict(.up, reason: "busy: serves clients, but checks time out")
-
-    package var isBusy: Bool { self == .busy }
 }

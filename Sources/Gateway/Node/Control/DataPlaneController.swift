@@ -236,13 +236,12 @@ package final class DataPlaneController {
 
     private func publishIfOutdated(_ view: ClusterStateView, _ served: ClusterState) {
         if outdated == .configuration, let base { resolve(base, view, served) }
-        if dataPlane.selectBackends(view) { markOutdated(.health) }
+        if dataPlane.judgeBackends(view, served, hasChanges: outdated > .nothing) { markOutdated(.table) }
         var table: RoutingTable?
-        if outdated > .nothing {
+        if outdated >= .table {
             table = dataPlane.nextTable(
-                records: served.backends(withHealthOf: view.state), hasQuorum: view.isLogCurrent,
-                configurationHasChanged: outdated >= .table, oldestAdopted: workers.oldestAdoptedGeneration,
-                socketPolicy: socketPolicy, adminPorts: node.trustingAdminPorts, locality: view.state.backendLocality)
+                oldestAdopted: workers.oldestAdoptedGeneration, socketPolicy: socketPolicy,
+                adminPorts: node.trustingAdminPorts)
         }
         outdated = .nothing
         // This comes first, so that a recovered backend gets no tunnel while its tunnels are still being closed.

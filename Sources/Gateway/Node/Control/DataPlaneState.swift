@@ -48,8 +48,7 @@ package final class DataPlaneState: Sendable {
         var verdicts: [BackendKey: HealthVerdict] = [:]
         var registry: CrossReloadStateRegistry
         var generation: UInt64 = 0
-        /// The backend availability from which the newest routing table was built.
-        var availability = BackendAvailability()
+        var standings: BackendStandings = BackendStandings()
         var failover = FailoverSelector()
         var tunnelClosing = TunnelClosingSchedule()
         /// The revision of `configuration`, or nil if it is not one that the cluster has agreed on.
@@ -141,14 +140,14 @@ package final class DataPlaneState: Sendable {
         }
     }
 
-    /// Returns this node's own health verdict and passive health state for each backend.
+    /// Returns the standing and the passive health state of each backend.
     func localBackends(at now: Instant) -> [BackendKey: ClusterStatusInputs.LocalBackend] {
         state.withLock { state in
             var backends: [BackendKey: ClusterStatusInputs.LocalBackend] = [:]
-            for key in state.configuration?.backendKeys ?? [] {
+            for (key, standing) in state.standings.all {
                 backends[key] = ClusterStatusInputs.LocalBackend(
-                    verdict: state.verdicts[key] ?? .unknown, avoidance: state.registry.avoidance(key, at: now),
-                    isSelected: state.failover.selected[key.upstream] == key.address)
+                    standing, avoidance: state.registry.avoidance(key, at: now),
+                    isSelected: state.standings.selected[key.upstream] == key.address)
             }
             return backends
         }
@@ -228,39 +227,17 @@ package final class DataPlaneState: Sendable {
         }
     }
 
-    /// Builds a new routing table if the configuration or the set of usable backends has changed. Returns nil
-    /// otherwise.
-    func nextTable(
-        records: [BackendKey: ReplicatedBackendState], hasQuorum: Bool, configurationHasChanged: Bool,
-        oldestAdopted: UInt64, socketPolicy: UnixSocketPolicy, adminPorts: ControlPorts, locality: BackendLocality
-    ) -> RoutingTable? {
+    /// Builds a new routing table, or returns nil if there is no configuration yet.
+    func nextTable(oldestAdopted: UInt64, socketPolicy: UnixSocketPolicy, adminPorts: ControlPorts) -> RoutingTable? {
         state.withLock { state -> RoutingTable? in
             guard let configuration = state.configuration else { return nil }
-            let availability = BackendAvailability(
-                configuration, records, local: state.verdicts, hasQuorum: hasQuorum, selected: state.failover.selected,
-                locality: locality)
-            state.tunnelClosing.update(
-                configuration, records, availability, local: state.verdicts, hasQuorum: hasQuorum,
-                selected: state.failover.selected, at: .now())
-            for change in availability.changes(since: state.availability) {
-                let before = state.availability.usability(of: change.backend)
-                if before == .unavailable(.standby) || before == .unavailable(.unchecked),
-                    change.usability == .available
-                {
-                    continue
-                }
-                Self.logAvailabilityChange(change.usability, change.backend)
-            }
-            let isSame = availability.usable == state.availability.usable
-            state.availability = availability
-            guard configurationHasChanged || !isSame else { return nil }
             state.generation += 1
             let table = RoutingTable(
                 configuration, generation: state.generation, registry: &state.registry, oldestAdopted: oldestAdopted,
-                securityTable: state.tlsContexts, lastResortBackends: availability.lastResortBackends,
+                securityTable: state.tlsContexts, lastResortBackends: state.standings.lastResortBackends,
                 consumers: state.consumers,
                 cachePeers: state.cacheNodes, socketPolicy: socketPolicy, adminPorts: adminPorts,
-                isUsable: availability.usable.contains)
+                isUsable: state.standings.usable.contains)
             state.backendCounters = configuration.backendKeys.compactMap { backend in
                 state.registry.runtime(backend).map { (backend, $0) }
             }
@@ -268,26 +245,27 @@ package final class DataPlaneState: Sendable {
         }
     }
 
-    private static func logAvailabilityChange(_ usability: BackendAvailability.Usability, _ backend: BackendKey) {
+    private static func logChange(of backend: BackendKey, to standing: BackendStanding) {
         let (upstream, address) = (LogField.upstream(backend.upstream), LogField.address("\(backend.address)"))
-        switch usability {
-        case .available:
+        switch standing.use {
+        case .regular:
             Log.info("health: \(backend) is up again", [.event("backend-recovered"), upstream, address])
-        case .lastResort(let reason):
+        case .lastResort:
             Log.warning(
-                "health: using \(backend) although it is \(reason): its upstream has no better backend",
-                [.event("backend-doubtful"), upstream, address, .reason("\(reason)")])
-        case .unavailable(.standby), .unavailable(.unchecked): break
-        case .unavailable(let reason):
+                "health: using \(backend) although it is \(standing.explanation): its upstream has no better backend",
+                [.event("backend-doubtful"), upstream, address, .reason(standing.explanation)])
+        default:
             Log.warning(
-                "health: \(backend) gets no requests: \(reason)",
-                [.event("backend-lost"), upstream, address, .reason("\(reason)")])
+                "health: \(backend) gets no requests: \(standing.explanation)",
+                [.event("backend-lost"), upstream, address, .reason(standing.explanation)])
         }
     }
 
-    /// Decides which backend each `failover` upstream uses. Returns true if a selection has changed.
-    func selectBackends(_ view: ClusterStateView) -> Bool {
-        let standing: FailoverSelector.Standing =
+    /// Updates the standings and the selections of backends. Returns true if other backends are usable than before.
+    ///
+    /// - Parameter hasChanges: If false, only time has passed, which can change a selection.
+    func judgeBackends(_ view: ClusterStateView, _ served: ClusterState, hasChanges: Bool) -> Bool {
+        let role: FailoverSelector.Role =
             if view.isLogCurrent {
                 view.raft.role == .leader ? .leader : .follower
             } else if view.raft.hasQuorum, view.holdsAllAddresses {
@@ -296,15 +274,30 @@ package final class DataPlaneState: Sendable {
                 .withoutQuorum(holdsAddresses: vitals.current.holdsAloneSince != nil)
             }
         return withState { state in
-            let before = state.failover.selected
-            state.failover.update(view.displayed.state, local: state.verdicts, as: standing, at: .now())
-            for (upstream, address) in state.failover.selected where before[upstream] != address {
+            guard let configuration = state.configuration else { return false }
+            let (previous, verdicts) = (state.standings, state.verdicts)
+            func standings(selecting selected: [String: BackendAddress]) -> BackendStandings {
+                BackendStandings(
+                    configuration, served.backends(withHealthOf: view.state), own: verdicts,
+                    isLogCurrent: view.isLogCurrent, selected: selected, locality: view.state.backendLocality,
+                    after: previous)
+            }
+            if hasChanges { state.standings = standings(selecting: previous.selected) }
+            state.failover.update(view.displayed.state, state.standings, as: role, at: .now())
+            if state.failover.selected != previous.selected {
+                state.standings = standings(selecting: state.failover.selected)
+            } else if !hasChanges {
+                return false
+            }
+            for (upstream, address) in state.failover.selected where previous.selected[upstream] != address {
                 let source = view.isLogCurrent ? "" : view.raft.hasQuorum ? ", without the log" : ", without a quorum"
                 Log.info(
                     "health: \(upstream) \(address) is selected\(source)",
                     [.event("backend-selected"), .upstream(upstream), .address("\(address)")])
             }
-            return state.failover.selected != before
+            for change in state.standings.changes(since: previous) { Self.logChange(of: change.key, to: change.value) }
+            state.tunnelClosing.update(configuration, state.standings, at: .now())
+            return state.standings.usable != previous.usable
         }
     }
 

@@ -57,7 +57,7 @@ final class TrafficMonitor: Sendable {
         log(from: previous, to: current)
         let problems = FailingTraffic.problems(current) { healthyBackends(of: $0).isEmpty }
         let activeRequests = dataPlane.activeRequests
-        let lastResorts = servingLastResorts(cluster, failing: current)
+        let lastResorts = servingLastResorts(failing: current)
         let configured = dataPlane.configuration?.upstreams ?? []
         let loads = state.withLock {
             $0.loadMeter.sample(configured, stats: upstreams, active: activeRequests, at: now)
@@ -82,26 +82,26 @@ final class TrafficMonitor: Sendable {
 
     /// The backends of each upstream that are enabled and pass their health checks.
     private var healthyBackends: [String: [BackendAddress]] {
-        let (configuration, availability) = dataPlane.withState { ($0.configuration, $0.availability) }
-        let keys = (configuration?.backendKeys ?? []).filter { availability.usability(of: $0) == .available }
+        let (configuration, standings) = dataPlane.withState { ($0.configuration, $0.standings.all) }
+        let keys = (configuration?.backendKeys ?? []).filter { standings[$0]?.use == .regular }
         return Dictionary(grouping: keys, by: \.upstream).mapValues { $0.map(\.address) }
     }
 
     /// Returns the backends that are in use although they count as down, if a request or this node's own check has
     /// reached them and most requests succeed.
-    private func servingLastResorts(_ cluster: ClusterState, failing: [FailingTraffic]) -> Set<BackendFingerprint> {
+    private func servingLastResorts(failing: [FailingTraffic]) -> Set<BackendFingerprint> {
         let failingUpstreams = Set(failing.filter { $0.subject.kind == .upstream }.map(\.subject.name))
         var serving: Set<BackendFingerprint> = []
-        let availability = dataPlane.withState { $0.availability }
-        let down = cluster.backends.filter { $0.value.agreedVerdict.status == .down }.keys
-        let inUse = availability.lastResortBackends.union(down.filter(availability.usable.contains))
+        let inUse: [BackendKey: BackendStanding] = dataPlane.withState { $0.standings.all }.filter { _, standing in
+            standing.use == .lastResort || standing.isUsed && standing.shared?.status == .down
+        }
         let starts: [BackendKey: Instant] = state.withLock { state in
-            let current = inUse.map { backend in (backend, state.lastResortStarts[backend] ?? .now()) }
+            let current = inUse.keys.map { backend in (backend, state.lastResortStarts[backend] ?? .now()) }
             state.lastResortStarts = Dictionary(uniqueKeysWithValues: current)
             return state.lastResortStarts
         }
         for (backend, since) in starts where !failingUpstreams.contains(backend.upstream) {
-            let (verdict, runtime) = dataPlane.withState { ($0.verdicts[backend], $0.registry.runtime(backend)) }
+            let (verdict, runtime) = (inUse[backend]?.own, dataPlane.withState { $0.registry.runtime(backend) })
             // Without clients, a dead backend has no failed requests either.
             let isAlive: Bool =
                 verdict?.isDeclining == true || (runtime?.counters.pointee.lastServed() ?? .zero) > since

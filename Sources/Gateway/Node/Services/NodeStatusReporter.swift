@@ -89,7 +89,6 @@ struct NodeStatusReporter: Sendable {
             state: view?.displayed.state ?? ClusterState(),
             configuration: dataPlane.configuration,
             localBackends: includesLocalBackends ? dataPlane.localBackends(at: now) : [:])
-        sources.isLogStalled = view?.isLogStalled == true
         sources.problemStartTimes = problemStartTimes
         sources.isDemo = DemoEnvironment.isSet
         sources.interimCertificateExpiries = dataPlane.withState { $0.interimCertificateExpiries }

@@ -44,8 +44,8 @@ import Testing
 
     /// Returns the backends that may get the requests of each route.
     private func routing(_ cluster: ChangedCluster) -> [String: Set<BackendKey>] {
-        let usable = BackendAvailability(
-            cluster.configuration, cluster.state.backends, local: [:], hasQuorum: true,
+        let usable = BackendStandings(
+            cluster.configuration, cluster.state.backends, own: [:], isLogCurrent: true,
             selected: cluster.state.selectedBackends,
             locality: cluster.state.backendLocality
         ).usable

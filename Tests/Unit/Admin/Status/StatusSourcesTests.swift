@@ -3,6 +3,7 @@ import FoundationEssentials
 import Model
 import Posix
 import Raft
+import State
 import Testing
 
 @testable import GatewayTestKit
@@ -271,10 +272,28 @@ import Testing
         #expect(summaries.contains { $0.hasPrefix("this node hears the leader gw1") } == hearsLeader)
     }
 
+    private func standing(_ own: HealthVerdict, in sources: ClusterStatusInputs) -> BackendStanding {
+        BackendStanding(
+            ReplicatedBackendState(), own: own, in: Sample.configuration.upstreams[0], isLocal: false,
+            isLogCurrent: sources.hasQuorum)
+    }
+
+    @Test func showsTheOldVerdictThatANodeFollowsAfterAColdStart() throws {
+        var (sources, upstream) = (Sample.sources(), Sample.configuration.upstreams[0])
+        sources.hasQuorum = false
+        upstream.health = HealthCheck()
+        upstream.health?.allowsLastResort = false
+        let record = try #require(sources.state.backends[second])
+        sources.localBackends[second] = .init(
+            BackendStanding(record, own: nil, in: upstream, isLocal: false, isLogCurrent: false))
+        let backend = sources.document().upstreams[0].backends[1]
+        #expect(!backend.healthy && backend.reason == "connect refused")
+    }
+
     @Test func usesLocalVerdictWithoutQuorum() {
         var sources = Sample.sources()
         sources.hasQuorum = false
-        sources.localBackends[second] = .init(verdict: HealthVerdict(.up, reason: "connected"))
+        sources.localBackends[second] = .init(standing(HealthVerdict(.up, reason: "connected"), in: sources))
         let backend = sources.document().upstreams[0].backends[1]
         #expect(backend.healthy && backend.reason == "connected")
     }
@@ -327,11 +346,13 @@ import Testing
 
     @Test func reportsLocalBackendProblems() {
         var sources = Sample.sources()
-        sources.localBackends[FakeNode.backend] = .init(verdict: HealthVerdict(.down, reason: "timed out"))
+        sources.localBackends[FakeNode.backend] = .init(
+            standing(HealthVerdict(.down, reason: "timed out"), in: sources))
         #expect(
             sources.document().upstreams[0].backends[0].reason
                 == "up for the cluster, unreachable from this node: timed out")
-        sources.localBackends[FakeNode.backend] = .init(verdict: .unknown, avoidance: .suspected(.connectRefused))
+        sources.localBackends[FakeNode.backend] = .init(
+            standing(.unknown, in: sources), avoidance: .suspected(.connectRefused))
         #expect(sources.document().upstreams[0].backends[0].reason == "avoided for a moment: connect refused")
     }
 }

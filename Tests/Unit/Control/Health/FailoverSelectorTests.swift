@@ -18,13 +18,13 @@ private func key(_ number: Int) -> BackendKey {
 private struct Node {
     var state = ClusterState()
     var local: [BackendKey: HealthVerdict] = [:]
-    var standing = FailoverSelector.Standing.leader
+    var role = FailoverSelector.Role.leader
     private(set) var configuration = GatewayConfiguration(listeners: [], routes: [], upstreams: [])
     private var selector = FailoverSelector()
     private(set) var closing = TunnelClosingSchedule()
     private var cutoffs: [BackendKey: TunnelClosingSchedule.Cutoff] = [:]
     private(set) var now = Instant.zero + .seconds(1)
-    private(set) var usable: Set<BackendKey> = []
+    private var standings = BackendStandings()
 
     static let failover = "algorithm: 'failover'"
 
@@ -73,23 +73,27 @@ private struct Node {
         return state.apply(.selectBackend(.manual(key(number), author: "eva", at: time)))
     }
 
-    mutating func settle(as standing: FailoverSelector.Standing? = nil, after delay: Nanoseconds = .zero) {
-        self.standing = standing ?? self.standing
+    mutating func settle(as role: FailoverSelector.Role? = nil, after delay: Nanoseconds = .zero) {
+        self.role = role ?? self.role
         now = now + delay
-        selector.update(state, local: local, as: self.standing, at: now)
+        selector.update(state, judged, as: self.role, at: now)
         if hasQuorum {
-            let replacements = selector.replacements(in: state, isLeader: self.standing == .leader)
+            let replacements = selector.replacements(in: state, isLeader: self.role == .leader)
             _ = state.apply(.selectBackend(.automatic(replacements, at: time)))
-            selector.update(state, local: local, as: self.standing, at: now)
+            selector.update(state, judged, as: self.role, at: now)
         }
-        let availability = BackendAvailability(
-            configuration, state.backends, local: local, hasQuorum: hasQuorum, selected: selector.selected)
-        usable = availability.usable
-        closing.update(
-            configuration, state.backends, availability, local: local, hasQuorum: hasQuorum,
-            selected: selector.selected, at: now)
+        standings = judged
+        closing.update(configuration, standings, at: now)
         cutoffs.merge(closing.takeChanges(at: now)) { $1 }
     }
+
+    private var judged: BackendStandings {
+        BackendStandings(
+            configuration, state.backends, own: local, isLogCurrent: hasQuorum, selected: selector.selected,
+            after: standings)
+    }
+
+    var usable: Set<BackendKey> { standings.usable }
 
     var nextDeadline: Instant { closing.nextDeadline }
 
@@ -97,7 +101,7 @@ private struct Node {
 
     func closes(_ number: Int) -> Bool { cutoff(number) != .none }
 
-    private var hasQuorum: Bool { standing == .leader || standing == .follower }
+    private var hasQuorum: Bool { role == .leader || role == .follower }
 }
 
 @Suite struct FailoverSelectorTests {
@@ -144,9 +148,9 @@ private struct Node {
         #expect(node.usable == [key(3)])
     }
 
-    @Test(arguments: [FailoverSelector.Standing.leader, .withoutQuorum(holdsAddresses: true)])
-    mutating func standbyThatReturnsFirstFromASharedOutageWaitsForThePrimary(standing: FailoverSelector.Standing) {
-        node.settle(as: standing)
+    @Test(arguments: [FailoverSelector.Role.leader, .withoutQuorum(holdsAddresses: true)])
+    mutating func standbyThatReturnsFirstFromASharedOutageWaitsForThePrimary(role: FailoverSelector.Role) {
+        node.settle(as: role)
         node.report(down, on: 1, 2, 3)
         node.settle(after: .seconds(60))
         node.report(up, on: 2)
@@ -280,14 +284,14 @@ private struct Node {
         #expect(node.usable == [key(3)])
     }
 
-    @Test(arguments: [(true, FailoverSelector.Standing.follower, 3), (false, .leader, 3), (false, .follower, 1)])
+    @Test(arguments: [(true, FailoverSelector.Role.follower, 3), (false, .leader, 3), (false, .follower, 1)])
     mutating func choiceOutlastsTheOutageIfItServedTheClients(
-        holdsAddresses: Bool, standing: FailoverSelector.Standing, expected: Int
+        holdsAddresses: Bool, role: FailoverSelector.Role, expected: Int
     ) {
         node.settle(as: .withoutQuorum(holdsAddresses: holdsAddresses))
         node.report(down, on: 1, 2)
         node.report(up, on: 1, 2)
-        node.settle(as: standing)
+        node.settle(as: role)
         #expect(node.usable == [key(expected)] && node.state.selectedBackends == ["db": key(expected).address])
     }
 
@@ -326,6 +330,15 @@ private struct Node {
         #expect(node.cutoff(1) == .init(time: .distantFuture, includesWebSockets: false, sparesLiveTunnels: true))
         node.report(up, on: 1)
         #expect(!node.closes(1))
+    }
+
+    @Test(arguments: ["", Node.failover + ","])
+    func nodesThatAreLockedOutCloseNoSessionsOfABackendInUse(algorithm: String) throws {
+        var node = try Node(algorithm + "closeConnectionsAfter: '0s'")
+        _ = node.state.apply(.leaderElected(LeaderRecord(node: NodeID(1), term: Term(1), at: time)))
+        node.report(up, on: 1, 2, 3)
+        node.report(down, on: 1, by: [2, 3])
+        #expect(node.usable.contains(key(1)) && !node.closes(1))
     }
 
     @Test func delayRestartsAfterARecoveryButNotAfterAnElection() throws {
@@ -422,9 +435,10 @@ private struct Node {
         configuration.upstreams[0].name = "reads"
         for (name, selected) in [("db", 1), ("sql", 1), ("sql", 2)] {
             configuration.upstreams[1].name = name
-            schedule.update(
-                configuration, [:], BackendAvailability(), local: [:], hasQuorum: true,
-                selected: ["reads": key(3).address, name: key(selected).address], at: node.now)
+            let standings = BackendStandings(
+                configuration, [:], own: [:], isLogCurrent: true,
+                selected: ["reads": key(3).address, name: key(selected).address])
+            schedule.update(configuration, standings, at: node.now)
             #expect((schedule.takeChanges(at: node.now)[key(1)] != nil) == (selected == 2))
         }
     }

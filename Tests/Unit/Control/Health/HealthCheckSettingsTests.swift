@@ -130,7 +130,7 @@ import Testing
         func usable(passed count: Int) -> Set<BackendKey> {
             let verdicts = keys.prefix(count).map { ($0, HealthVerdict(.up, reason: "connected")) }
             let local = Dictionary(uniqueKeysWithValues: verdicts)
-            return BackendAvailability(gateway, [:], local: local, hasQuorum: true).usable
+            return BackendStandings(gateway, [:], own: local, isLogCurrent: true).usable
         }
         #expect(usable(passed: 0) == Set(keys))
         #expect(usable(passed: 1) == Set(keys.prefix(expected)))
@@ -145,7 +145,7 @@ import Testing
         let gateway = try load("").value
         let verdicts = gateway.probeTargets().map { ($0.backend, HealthVerdict(.down, reason: result.description)) }
         let local = Dictionary(uniqueKeysWithValues: verdicts)
-        #expect(BackendAvailability(gateway, [:], local: local, hasQuorum: false).usable == [])
+        #expect(BackendStandings(gateway, [:], own: local, isLogCurrent: false).usable == [])
     }
 
     @Test(arguments: [(400, true), (421, true), (500, false)])

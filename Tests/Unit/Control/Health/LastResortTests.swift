@@ -20,8 +20,8 @@ struct LastResortTests {
         var evaluator = HealthEvaluator(rise: 1, fall: 1, wasUp: true)
         _ = evaluator.record(.timedOut(after: .seconds(2)))
         let (backend, verdict) = (try #require(loaded.value.backendKeys.first), try #require(evaluator.verdict))
-        let availability = BackendAvailability(loaded.value, [:], local: [backend: verdict], hasQuorum: true)
-        #expect(availability.usable.contains(backend) == isUsed)
+        let standings = BackendStandings(loaded.value, [:], own: [backend: verdict], isLogCurrent: true)
+        #expect(standings.usable.contains(backend) == isUsed)
         var state = ClusterState()
         _ = state.apply(
             .applyConfiguration(
@@ -29,7 +29,7 @@ struct LastResortTests {
                     source: text, configuration: loaded.value, expectedRevision: nil, author: "", at: .now())))
         _ = state.apply(
             .reportHealth(HealthReportChange(node: NodeID(1), changes: [.init(backend, verdict)], at: .now())))
-        let afterColdStart = BackendAvailability(loaded.value, state.backends, local: [:], hasQuorum: false)
+        let afterColdStart = BackendStandings(loaded.value, state.backends, own: [:], isLogCurrent: false)
         #expect(afterColdStart.usable.contains(backend) == isUsed)
     }
 }

@@ -41,14 +41,12 @@ private struct Cluster {
 
     /// Returns whether a node with this verdict sends clients to the backend, and whether it keeps their tunnels.
     func uses(_ verdict: HealthVerdict) -> [Bool] {
-        let availability = BackendAvailability(
-            configuration, state.backends, local: [key: verdict], hasQuorum: true, selected: state.selectedBackends,
+        let standings = BackendStandings(
+            configuration, state.backends, own: [key: verdict], isLogCurrent: true, selected: state.selectedBackends,
             locality: state.backendLocality)
         var closing = TunnelClosingSchedule()
-        closing.update(
-            configuration, state.backends, availability, local: [key: verdict], hasQuorum: true,
-            selected: state.selectedBackends, at: .zero)
-        return [availability.usable.contains(key), closing.takeChanges(at: .zero)[key] == nil]
+        closing.update(configuration, standings, at: .zero)
+        return [standings.usable.contains(key), closing.takeChanges(at: .zero)[key] == nil]
     }
 
     var keepsSelection: Bool {

@@ -60,8 +60,8 @@ import Waiting
             _ = state.apply(.reportHealth(HealthReportChange(node: NodeID(node), changes: changes, at: time)))
         }
         func usable(_ first: HealthVerdict, _ second: HealthVerdict) -> Set<BackendKey> {
-            BackendAvailability(
-                configuration, state.backends, local: [keys[0]: first, keys[1]: second], hasQuorum: true
+            BackendStandings(
+                configuration, state.backends, own: [keys[0]: first, keys[1]: second], isLogCurrent: true
             ).usable
         }
         #expect(usable(up, up) == Set(keys))

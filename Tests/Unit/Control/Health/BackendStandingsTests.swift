@@ -6,9 +6,7 @@ import Raft
 import State
 import Testing
 
-@Suite struct BackendAvailabilityTests {
-    private typealias AvoidanceReason = BackendAvailability.AvoidanceReason
-
+@Suite struct BackendStandingsTests {
     private static let down = HealthVerdict(.down, reason: "connect refused")
     private static let up = HealthVerdict(.up, reason: "connected")
     private static let configuration = try! GatewayConfiguration.read(
@@ -40,54 +38,54 @@ import Testing
         return state.backends
     }
 
-    private func availability(
+    private func standings(
         _ records: [BackendKey: ReplicatedBackendState], local: (HealthVerdict, HealthVerdict) = (up, up),
         hasQuorum: Bool = true
-    ) -> BackendAvailability {
-        BackendAvailability(
-            Self.configuration, records, local: [first: local.0, second: local.1], hasQuorum: hasQuorum)
+    ) -> BackendStandings {
+        BackendStandings(
+            Self.configuration, records, own: [first: local.0, second: local.1], isLogCurrent: hasQuorum)
     }
 
     @Test func backendsWithoutVerdictAreUsable() {
-        let availability = BackendAvailability(Self.configuration, [:], local: [:], hasQuorum: true)
-        #expect(availability.usable == [first, second])
+        let standings = BackendStandings(Self.configuration, [:], own: [:], isLogCurrent: true)
+        #expect(standings.usable == [first, second])
     }
 
     @Test(arguments: [BackendAdminMode.draining, .disabled]) func operatorModeTakesPrecedence(mode: BackendAdminMode) {
-        let availability = availability(records([], first: mode), local: (Self.down, Self.down))
-        #expect(availability.usability(of: first) == .unavailable(.mode(mode)))
+        let standings = self.standings(records([], first: mode), local: (Self.down, Self.down))
+        #expect(standings.all[first]?.use == .withdrawn(mode))
     }
 
     @Test func avoidsLocallyUnreachableBackend() {
-        let availability = availability(records([(Self.up, Self.up), (Self.up, Self.up)]), local: (Self.down, Self.up))
-        #expect(availability.usable == [second])
-        #expect(availability.usability(of: first) == .unavailable(.localVerdict(Self.down)))
+        let standings = self.standings(records([(Self.up, Self.up), (Self.up, Self.up)]), local: (Self.down, Self.up))
+        #expect(standings.usable == [second])
+        #expect(standings.has(first, as: .down, by: .node, Self.down))
     }
 
     @Test func majorityVerdictAppliesOnlyWithQuorum() {
         let records = records([(Self.up, Self.up), (Self.down, Self.up), (Self.down, Self.up)])
-        let reason = AvoidanceReason.clusterVerdict(Self.down, nodes: 2, of: 3)
-        #expect(availability(records, local: (.unknown, Self.up)).usability(of: first) == .unavailable(reason))
-        #expect("\(reason)" == "down for 2 of 3 nodes: connect refused")
-        #expect(availability(records, local: (.unknown, Self.up), hasQuorum: false).usable == [first, second])
+        let current = standings(records, local: (.unknown, Self.up))
+        #expect(current.has(first, as: .down, by: .cluster(down: 2, of: 3), Self.down))
+        #expect(current.all[first]?.explanation == "down for 2 of 3 nodes: connect refused")
+        #expect(standings(records, local: (.unknown, Self.up), hasQuorum: false).usable == [first, second])
     }
 
     @Test(arguments: [("connect refused", true), ("status 403", true), ("status 503", false)])
     func nodesThatAreLockedOutDoNotOutvoteAPassingCheck(reason: String, isUsed: Bool) {
         let verdict = HealthVerdict(.down, reason: reason)
         let records = records([(Self.up, Self.up), (verdict, Self.up), (verdict, Self.up)])
-        #expect(availability(records).usable.contains(first) == isUsed)
+        #expect(standings(records).usable.contains(first) == isUsed)
     }
 
     /// If this node reaches no backend, it tries those that other nodes reach, or else all that fail to respond.
     @Test func trustsOtherNodesWhenNoBackendIsLocallyReachable() {
         let records = records([(Self.down, Self.down), (Self.up, Self.down), (Self.up, Self.down)])
-        let partitioned = availability(records, local: (Self.down, Self.down))
+        let partitioned = standings(records, local: (Self.down, Self.down))
         #expect(partitioned.usable == [first])
-        #expect(partitioned.usability(of: first) == .lastResort(.localVerdict(Self.down)))
-        #expect(partitioned.usability(of: second) == .unavailable(.localVerdict(Self.down)))
-        #expect(availability(records, local: (Self.down, Self.down), hasQuorum: false).usable == [first, second])
-        #expect(availability(records, local: (Self.down, Self.up)).usable.isEmpty == false)
+        #expect(partitioned.has(first, as: .lastResort, by: .node, Self.down))
+        #expect(partitioned.has(second, as: .down, by: .node, Self.down))
+        #expect(standings(records, local: (Self.down, Self.down), hasQuorum: false).usable == [first, second])
+        #expect(standings(records, local: (Self.down, Self.up)).usable.isEmpty == false)
     }
 
     private static let errorStatus = HealthVerdict(
@@ -95,12 +93,12 @@ import Testing
 
     @Test func triesAllBackendsWhenAllAreDown() {
         let records = records([(Self.down, Self.down)])
-        let all = availability(records, local: (Self.down, Self.down))
+        let all = standings(records, local: (Self.down, Self.down))
         #expect(all.usable == [first, second] && all.lastResortBackends == [first, second])
-        #expect(all.usability(of: first) == .lastResort(.localVerdict(Self.down)))
-        #expect(availability(records, local: (Self.down, Self.up), hasQuorum: false).lastResortBackends.isEmpty)
+        #expect(all.has(first, as: .lastResort, by: .node, Self.down))
+        #expect(standings(records, local: (Self.down, Self.up), hasQuorum: false).lastResortBackends.isEmpty)
         #expect(
-            availability(records, local: (.unknown, .unknown)).lastResortBackends == [first, second],
+            standings(records, local: (.unknown, .unknown)).lastResortBackends == [first, second],
             "down for most nodes")
     }
 
@@ -108,39 +106,47 @@ import Testing
         mode: BackendAdminMode
     ) {
         let records = records([(Self.down, Self.down)], first: mode)
-        #expect(availability(records, local: (Self.down, Self.down)).usable == [second])
+        #expect(standings(records, local: (Self.down, Self.down)).usable == [second])
     }
 
     @Test func backendWithErrorStatusIsNoLastResort() {
-        let local = availability(records([(Self.down, Self.down)]), local: (Self.errorStatus, Self.down))
+        let local = standings(records([(Self.down, Self.down)]), local: (Self.errorStatus, Self.down))
         #expect(local.usable == [second])
-        #expect(local.usability(of: first) == .unavailable(.localVerdict(Self.errorStatus)))
+        #expect(local.has(first, as: .down, by: .node, Self.errorStatus))
         let seenByOthers = records([(Self.errorStatus, Self.errorStatus)])
-        #expect(availability(seenByOthers, local: (Self.down, Self.up)).usable.isEmpty)
-        #expect(availability(seenByOthers, local: (Self.up, Self.errorStatus)).usable.isEmpty)
+        #expect(standings(seenByOthers, local: (Self.down, Self.up)).usable.isEmpty)
+        #expect(standings(seenByOthers, local: (Self.up, Self.errorStatus)).usable.isEmpty)
     }
 
     @Test func reportsEachChangeOnce() {
         let records = records([(Self.up, Self.up), (Self.up, Self.up)])
-        let (healthy, partitioned) = (availability(records), availability(records, local: (Self.down, Self.up)))
-        #expect(healthy.changes(since: BackendAvailability()).isEmpty)
-        #expect(partitioned.changes(since: healthy).map(\.backend) == [first])
+        let (healthy, partitioned) = (standings(records), standings(records, local: (Self.down, Self.up)))
+        #expect(healthy.changes(since: BackendStandings()).isEmpty)
+        #expect(partitioned.changes(since: healthy).map(\.key) == [first])
         #expect(partitioned.changes(since: partitioned).isEmpty)
-        let other = availability(records, local: (HealthVerdict(.down, reason: "timed out"), Self.up))
+        let other = standings(records, local: (HealthVerdict(.down, reason: "timed out"), Self.up))
         #expect(other.changes(since: partitioned).isEmpty, "only the reason is another")
-        #expect(healthy.changes(since: other).map(\.usability) == [.available])
-        let all = availability(records, local: (Self.down, Self.down))
-        #expect(all.changes(since: partitioned).map(\.backend) == [first, second], "the first is tried again")
-        #expect(BackendAvailability().changes(since: all).isEmpty, "they are not configured any more")
+        #expect(healthy.changes(since: other).map(\.value.use) == [.regular])
+        let all = standings(records, local: (Self.down, Self.down))
+        #expect(all.changes(since: partitioned).map(\.key) == [first, second], "the first is tried again")
+        #expect(BackendStandings().changes(since: all).isEmpty, "they are not configured any more")
     }
 
     @Test func timeoutsOnOtherNodesDoNotTakeABusyBackendAway() {
         let late = HealthVerdict(.down, reason: HealthProbeResult.timedOut(after: .seconds(2)).description)
         let records = records([(.busy, Self.up), (late, Self.down), (late, Self.down)])
-        let availability = availability(records, local: (.busy, .unknown))
-        #expect(availability.usable == [first] && availability.lastResortBackends.isEmpty)
+        let standings = self.standings(records, local: (.busy, .unknown))
+        #expect(standings.usable == [first] && standings.lastResortBackends.isEmpty)
         #expect(UpstreamReachability(records).unreachableUpstreams(from: NodeID(2)).isEmpty)
         #expect(records[first]?.summaryVerdict(on: first, .separateMachines) == .busy)
         #expect(records[first]?.clusterVerdict(on: first) == late)
+    }
+}
+
+extension BackendStandings {
+    fileprivate func has(
+        _ key: BackendKey, as use: BackendStanding.Use, by source: BackendStanding.Source, _ verdict: HealthVerdict
+    ) -> Bool {
+        all[key]?.use == use && all[key]?.source == source && all[key]?.verdict == verdict
     }
 }

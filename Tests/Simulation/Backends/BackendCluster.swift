@@ -128,6 +128,7 @@ final class BackendCluster {
             let before: [Int] = node.routed
             proposals += node.control(as: role(of: index), at: now)
             if node.routed != before { note("node \(index) routes to \(node.routed)") }
+            if index == leader { node.sendRequest(at: now, using: &random) { behaviour(of: $0, for: index) } }
         }
         absences.update(for: Self.ids, present: (voters.isEmpty ? [0, 1, 2] : voters).map { Self.ids[$0] }, now: now)
         let absent: [NodeID] = absences.absentNodesWithReports(in: state, now: now)

@@ -85,6 +85,23 @@ struct BackendInvariants {
             for backend in plan.keys.indices { try checkSessions(of: backend, on: node) }
             try checkStatus(of: node)
         }
+        try checkRequests(of: cluster.leader)
+    }
+
+    /// Only the leader has clients.
+    private func checkRequests(of index: Int) throws(Violation) {
+        let node: BackendNode = cluster.nodes[index]
+        let serving: [Int] = node.routed.filter { cluster.behaviour(of: $0, for: index) == .serving }
+        for backend in serving {
+            // The nth ejection lasts n times 10 s.
+            let ejection: Nanoseconds = .seconds(10) * UInt64(node.ejections(of: backend))
+            guard cluster.now - cluster.unchangedSince[index][backend] > ejection + .seconds(3) else { continue }
+            try require(cluster.now - node.lastResponse(of: backend) < .seconds(2), "backend \(backend) stays idle")
+        }
+        let isAnyFailing: Bool = node.routed.contains { cluster.behaviour(of: $0, for: index) == .failingRequests }
+        guard isAnyFailing, !serving.isEmpty else { return }
+        cluster.count("ejections")
+        try require(plan.keys.indices.contains { node.ejections(of: $0) > 0 }, "a failing backend is never ejected")
     }
 
     private func checkPool(of node: Int) throws(Violation) {

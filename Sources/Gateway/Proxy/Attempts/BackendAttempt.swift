@@ -2,13 +2,13 @@ import Model
 import Posix
 
 /// One attempt to get a backend to handle a request.
-struct BackendAttempt {
+package struct BackendAttempt {
     /// The backend connection that carries the request, or that is being opened for it.
     var connection = ConnectionSlot.none
     /// The backend's index within the request's upstream, or -1 if no attempt is in progress.
-    var backendIndex: Int32 = -1
+    var backendIndex: Int32
     /// The start time of the attempt. The value remains valid after the attempt has ended.
-    var startedAt = Instant.zero
+    var startedAt: Instant
     /// Whether the attempt counts against its upstream's concurrency limit in `UpstreamConcurrencyGate`.
     var holdsPermit = false
     /// Whether the backend has neither accepted nor refused the connection.
@@ -18,6 +18,10 @@ struct BackendAttempt {
     var wasClosedAfterReading = false
     /// Whether the request's method allows a retry after such a close.
     var isIdempotent = true
+
+    package init(backendIndex: Int32 = -1, startedAt: Instant = .zero) {
+        (self.backendIndex, self.startedAt) = (backendIndex, startedAt)
+    }
 
     func midpoint(until now: Instant) -> Instant { startedAt + (now - startedAt) / 2 }
 

@@ -23,9 +23,9 @@ package struct BackendCounters: ~Copyable, Sendable {
     /// This rises while the backend closes more than half of its connections at once, and falls otherwise.
     private let promptCloseScore: Atomic<Int> = Atomic(0)
     private let ejectedUntil = Atomic<UInt64>(0)
-    /// The start of the backend's current outage, or zero while it is reachable. While this is set,
-    /// `consecutiveFailures` is nonzero.
-    private let unreachableSince = Atomic<UInt64>(0)
+    /// The start of an outage, with the `PassiveState` in the two bits below it, so that both change without a lock. It is
+    /// zero while the backend serves. Otherwise `consecutiveFailures` is nonzero, so that a success need not read this.
+    private let stateBits: Atomic<UInt64> = Atomic(0)
     /// The time at which health checks or an operator put the backend back into service, or zero if it has been usable
     /// from the start.
     private let usableSince = Atomic<UInt64>(0)
@@ -42,11 +42,8 @@ package struct BackendCounters: ~Copyable, Sendable {
     private let heldRequestAt = Atomic<UInt64>(0)
     private let nextLivenessProbeAt = Atomic<UInt64>(0)
     private let acceptedAt = Atomic<UInt64>(0)
-    private let silenceToleratedUntil = Atomic<UInt64>(0)
     private let respondedAt = Atomic<UInt64>(0)
     private let respondedSlowlyAt = Atomic<UInt64>(0)
-    /// Whether the current outage has shown itself by more than silence, such as a refused connection.
-    private let isRefusing = Atomic<Bool>(false)
 
     /// A backend that is silent for longer than this is dead rather than busy.
     static var maximumSilence: Nanoseconds { .seconds(15) }
@@ -56,7 +53,13 @@ package struct BackendCounters: ~Copyable, Sendable {
     init() {}
 
     @inline(__always)
-    borrowing func recordResponse(after latency: Nanoseconds, at now: Instant) {
+    borrowing func state() -> (PassiveState, since: Instant) {
+        let bits: UInt64 = stateBits.load(ordering: .relaxed)
+        return (PassiveState(rawValue: bits & 3) ?? .serving, Instant(nanoseconds: bits >> 2))
+    }
+
+    @inline(__always)
+    package borrowing func recordResponse(after latency: Nanoseconds, at now: Instant) {
         if now > lastResponse() + Self.responseResolution { respondedAt.store(now.nanoseconds, ordering: .relaxed) }
         if latency >= HealthCheck.lateness { respondedSlowlyAt.store(now.nanoseconds, ordering: .relaxed) }
     }
@@ -79,7 +82,7 @@ package struct BackendCounters: ~Copyable, Sendable {
 
     package borrowing func lastHeldRequest() -> Instant { Instant(nanoseconds: heldRequestAt.load(ordering: .relaxed)) }
 
-    borrowing func recordAccepted(at now: Instant) {
+    package borrowing func recordAccepted(at now: Instant) {
         let last = Instant(nanoseconds: acceptedAt.load(ordering: .relaxed))
         if now > last + Self.responseResolution { acceptedAt.store(now.nanoseconds, ordering: .relaxed) }
     }
@@ -119,20 +122,13 @@ package struct BackendCounters: ~Copyable, Sendable {
     @inline(__always)
     borrowing func isLoadDistrusted() -> Bool { promptCloseScore.load(ordering: .relaxed) > 2 }
 
-    borrowing func recordRefusal() {
-        isRefusing.store(true, ordering: .relaxed)
-        silenceToleratedUntil.store(0, ordering: .relaxed)
-    }
-
-    /// Lets clients with affinity try once more at the start of an outage, which may be a blip of the network.
-    borrowing func recordSilence(at now: Instant) {
-        if isReachable() { silenceToleratedUntil.store((now + .seconds(1)).nanoseconds, ordering: .relaxed) }
-    }
-
     /// Whether a full listen backlog or a pause could explain why the backend accepts no connections.
     borrowing func mayBeBusy(at now: Instant) -> Bool {
-        if isReachable() { return true }
-        return !isRefusing.load(ordering: .relaxed) && now < max(outageStart(), lastResponse()) + Self.maximumSilence
+        switch state() {
+        case (.serving, _): true
+        case (.busy, let start), (.silent, let start): now < max(start, lastResponse()) + Self.maximumSilence
+        case (.refusing, _): false
+        }
     }
 
     borrowing func recordUsable(since instant: Instant) { usableSince.store(instant.nanoseconds, ordering: .relaxed) }
@@ -199,25 +195,23 @@ package struct BackendCounters: ~Copyable, Sendable {
         consecutiveFailures.store(isReachable() ? 0 : 1, ordering: .relaxed)
     }
 
-    /// Marks the backend as unreachable, even if its upstream has no other backend.
-    package borrowing func recordUnreachable(at now: Instant) {
+    /// Marks the backend as unreachable, even if its upstream has no other backend. An outage keeps its start, and only a
+    /// refusal changes its state.
+    package borrowing func recordUnreachable(as state: PassiveState = .silent, at now: Instant) {
         if consecutiveFailures.load(ordering: .relaxed) == 0 { consecutiveFailures.store(1, ordering: .relaxed) }
-        _ = unreachableSince.compareExchange(expected: 0, desired: now.nanoseconds, ordering: .relaxed)
+        let (isNew, bits) = stateBits.compareExchange(
+            expected: 0, desired: now.nanoseconds << 2 | state.rawValue, ordering: .relaxed)
+        if isNew || state != .refusing { return }
+        _ = stateBits.compareExchange(expected: bits, desired: bits & ~3 | state.rawValue, ordering: .relaxed)
     }
 
     /// Ends the backend's outage because an attempt that started at `instant` got a response. An attempt from before
     /// the outage proves nothing and is ignored.
     package borrowing func recordReached(since instant: Instant) {
-        if instant.nanoseconds >= unreachableSince.load(ordering: .relaxed) {
-            unreachableSince.store(0, ordering: .relaxed)
-            isRefusing.store(false, ordering: .relaxed)
-        }
+        if instant >= state().since { stateBits.store(0, ordering: .relaxed) }
     }
 
-    package borrowing func isReachable() -> Bool { unreachableSince.load(ordering: .relaxed) == 0 }
-
-    /// Returns the start of the backend's current outage, or zero while it is reachable.
-    package borrowing func outageStart() -> Instant { Instant(nanoseconds: unreachableSince.load(ordering: .relaxed)) }
+    package borrowing func isReachable() -> Bool { stateBits.load(ordering: .relaxed) == 0 }
 
     /// Steers new requests away from an unreachable backend until `instant`, provided that its upstream has another
     /// backend.
@@ -246,9 +240,13 @@ package struct BackendCounters: ~Copyable, Sendable {
     /// Whether the backend has just refused a connection, or is ejected because it answers nothing.
     @inline(__always)
     borrowing func isPresumedDead(at now: Instant) -> Bool {
-        if isReachable() || now.nanoseconds < silenceToleratedUntil.load(ordering: .relaxed) { return false }
-        return unanswered.load(ordering: .relaxed) > 0
-            ? isAvoided(at: now) : avoidedUntil.load(ordering: .relaxed) > now.nanoseconds
+        switch state() {
+        case (.serving, _): false
+        // Clients with affinity try once more at the start of what may be a blip of the network.
+        case (.busy, let start) where now < start + .seconds(1): false
+        case _ where unanswered.load(ordering: .relaxed) > 0: isAvoided(at: now)
+        default: avoidedUntil.load(ordering: .relaxed) > now.nanoseconds
+        }
     }
 
     package borrowing func ejectionEnd() -> Instant { Instant(nanoseconds: ejectedUntil.load(ordering: .relaxed)) }

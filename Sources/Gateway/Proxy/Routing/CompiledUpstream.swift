@@ -205,7 +205,7 @@ package struct CompiledUpstream {
     func keepsAffinity(_ index: Int32, _ now: Instant) -> Bool {
         let slot = backends[Int(index)]
         if isReachable(index) { return !isDown(slot, now) }
-        return now - slot.counters.pointee.outageStart() < Self.affinityGracePeriod
+        return now - slot.counters.pointee.state().since < Self.affinityGracePeriod
     }
 
     /// Long enough for a restart, although health checks mark the backend down meanwhile.
@@ -361,7 +361,7 @@ package struct CompiledUpstream {
         var latestStart: Instant?
         for backend in backends where backend.isUsable {
             if backend.counters.pointee.isReachable() { return nil }
-            latestStart = max(latestStart ?? .zero, backend.counters.pointee.outageStart())
+            latestStart = max(latestStart ?? .zero, backend.counters.pointee.state().since)
         }
         return latestStart
     }

@@ -145,7 +145,7 @@ package struct CrossReloadStateRegistry: ~Copyable {
         }
         entry.runtime.counters.pointee.avoid(until: end)
         entry.runtime.counters.pointee.endEjection(at: now)
-        upstreams[key.upstream]?.runtime.endEjection(of: entry.id, at: now)
+        upstreams[key.upstream]?.runtime.outliers.withLock { $0.endEjection(of: entry.id, at: now) }
     }
 
     /// Releases the counters and other state that no routing table since generation `oldestAdopted` refers to. A

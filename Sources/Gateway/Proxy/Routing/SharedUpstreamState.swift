@@ -14,7 +14,7 @@ final class SharedUpstreamState: @unchecked Sendable {
     /// Limits retries to a percentage of the upstream's requests. Its lock is taken only for a retry or a hedged
     /// attempt.
     private let retryBudget = WorkerLock(RetryBudget(at: .now()))
-    private let outliers = WorkerLock(OutlierDetector())
+    let outliers = WorkerLock(OutlierDetector())
     private let retriesRefused = Atomic<UInt64>(0)
     /// The time since which the upstream has had no backend. It is the distant future while it has one, and zero if it
     /// has never had or expected any.
@@ -76,26 +76,5 @@ final class SharedUpstreamState: @unchecked Sendable {
         let isAllowed = retryBudget.withLock { $0.tryWithdraw(settings, requests: finished + active, at: now) }
         if !isAllowed { retriesRefused.add(1, ordering: .relaxed) }
         return isAllowed
-    }
-
-    /// Reports a failed request to the outlier detector and returns the resulting ejections. `backendStats` is called
-    /// only when a comparison of failure rates is due.
-    func recordFailure(
-        after failure: PassiveHealthFailure, of backend: UInt32, consecutiveFailures count: Int, among backends: Int,
-        _ policy: EjectionPolicy, at now: Instant, backendStats: () -> [OutlierDetector.BackendStats]
-    ) -> [OutlierDetector.Ejection] {
-        outliers.withLock { detector in
-            let consecutive = detector.recordFailure(
-                backend, inARow: count, last: failure, among: backends, policy, at: now)
-            let compared = detector.isComparisonDue(at: now) ? detector.compare(backendStats(), policy, at: now) : []
-            return (consecutive.map { [$0] } ?? []) + compared
-        }
-    }
-
-    func endEjection(of backend: UInt32, at now: Instant) { outliers.withLock { $0.endEjection(of: backend, at: now) } }
-
-    func endEjection(of backend: UInt32, lastSuccess: Instant, afterOutage outage: Nanoseconds, at now: Instant) -> Bool
-    {
-        outliers.withLock { $0.endEjection(of: backend, lastSuccess: lastSuccess, afterOutage: outage, at: now) }
     }
 }

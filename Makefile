@@ -47,7 +47,7 @@ help:
 	@echo "make fuzz     every parser under libFuzzer (FUZZ_SECONDS=60 per target)"
 	@echo "make sanitize the in-process tests under AddressSanitizer and ThreadSanitizer"
 	@echo "make soak     simulated clusters, seed after seed (SEEDS=… SECONDS=600)"
-	@echo "make mutants  mutation tests: the simulators must find known bugs in Raft, address spreading and moves"
+	@echo "make mutants  mutation tests: the simulators must find known bugs in Raft, moves, backends and uploads"
 	@echo "make interop  long runs, and real counterparts: Tomcat, Patroni, Consul, Kubernetes and more"
 	@echo "make benchmark  every published figure, as root on an idle machine (ARGS=--resume, --smoke or sections)"
 	@echo "make deps     the Debian packages for tests, interop and benchmarks; other targets install their own"

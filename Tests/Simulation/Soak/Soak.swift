@@ -49,7 +49,7 @@ enum Soak {
     }
 
     private struct Options {
-        /// The scenario of the failover simulator, or nil for the simulator of Raft and its storage.
+        /// The scenario to run, or nil for the simulator of Raft and its storage.
         var scenario: ((UInt64) -> ScenarioReport)?
         var first: UInt64 = 1
         var seeds = UInt64.max
@@ -79,7 +79,8 @@ enum Soak {
                 case ("--lines", let number?): lines = Int(min(number, 1_000_000))
                 default:
                     print(
-                        "usage: soak [--scenario moves|forwarded-moves|forwarding|stops|spread|needs|lone|slowdown|long-lease] "
+                        "usage: soak [--scenario moves|forwarded-moves|forwarding|stops|spread|needs|lone|slowdown|long-lease"
+                            + "|backends|uploads] "
                             + "[--first SEED] [--seeds COUNT] [--seconds LIMIT] [--lines OF_TRANSCRIPT]"
                     )
                     exit(2)

@@ -23,6 +23,7 @@ MODULES = [
     "Sources/gwnode",
 ]
 SIMULATED = ["Sources/Raft", "Sources/VirtualIP", "Tests/Simulation"]
+SIMULATED_GATEWAY = ["Sources/Gateway/Control/Health", "Sources/Gateway/HTTP/Exchange", "Tests/Simulation"]
 FUZZED = [
     "Sources/Gateway/Configuration",
     "Sources/Gateway/Convert",

@@ -148,6 +148,15 @@ NIGHTLY = [
         is_cpu_bound=True,
     ),
     nightly(
+        "gateway-soak",
+        '"$PROGRAM" "$@"',
+        purpose="Simulated backends and uploads keep their invariants for 10,000 seeds each.",
+        covers=SIMULATED_GATEWAY,
+        program=Requirement(".build/release/soak", "build-soak"),
+        arguments=["--scenario backends --seeds 10000", "--scenario uploads --seeds 10000"],
+        is_cpu_bound=True,
+    ),
+    nightly(
         "lone-holder",
         f"GWNODE_LONE_FAULTS=${{GWNODE_LONE_FAULTS:-300}} {SWIFT}",
         purpose='With `withoutQuorum: "hold"`, exactly one holder is left after each of 300 (`GWNODE_LONE_FAULTS`) '

@@ -22,8 +22,13 @@ MODULES = [
     "Sources/VirtualIP",
     "Sources/gwnode",
 ]
-SIMULATED = ["Sources/Raft", "Sources/VirtualIP", "Tests/Simulation"]
-SIMULATED_GATEWAY = ["Sources/Gateway/Control/Health", "Sources/Gateway/HTTP/Exchange", "Tests/Simulation"]
+SIMULATED = [
+    "Sources/Gateway/Control/Health",
+    "Sources/Gateway/HTTP/Exchange",
+    "Sources/Raft",
+    "Sources/VirtualIP",
+    "Tests/Simulation",
+]
 FUZZED = [
     "Sources/Gateway/Configuration",
     "Sources/Gateway/Convert",

@@ -20,7 +20,7 @@ INTEROP = [
         "mutants",
         'unset GWNODE_ASSERTIONS; "$PROGRAM" list | xargs -n 1 -P "$(nproc)" "$PROGRAM"',
         purpose="The simulators find known bugs in Raft, failovers, moves, backends and uploads.",
-        covers=sorted({*SIMULATED, *SIMULATED_GATEWAY}),
+        covers=SIMULATED,
         program=Requirement(".build-mutants/.build/release/hunt", "build-mutants"),
         is_cpu_bound=True,
     ),

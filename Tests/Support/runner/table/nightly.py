@@ -18,7 +18,7 @@ from runner.table.commands import (
     python,
     unshared,
 )
-from runner.table.folders import ACME, FAILOVER, FUZZED, MODULES, NOTIFICATIONS, SIMULATED, TLS, UPGRADES, WHOLE_CLUSTER
+from runner.table.folders import ACME, FAILOVER, FUZZED, MODULES, NOTIFICATIONS, TLS, UPGRADES, WHOLE_CLUSTER
 from runner.table.interop import INTEROP
 from runner.table.requirements import (
     COMBINATIONS,
@@ -129,9 +129,9 @@ NIGHTLY = [
     nightly(
         "failover-soak",
         '"$PROGRAM" "$@"',
-        purpose="Simulated failovers keep their invariants in 10,000 moves with a fault each, and in the other "
-        "scenarios.",
-        covers=SIMULATED,
+        purpose="Simulated failovers keep their invariants in 10,000 moves with a fault each, 10,000 stops, and the "
+        "other scenarios.",
+        covers=["Sources/Raft", "Sources/VirtualIP", "Tests/Simulation"],
         program=Requirement(".build/release/soak", "build-soak"),
         arguments=[
             "--scenario moves --seeds 5000",
@@ -151,7 +151,7 @@ NIGHTLY = [
         "gateway-soak",
         '"$PROGRAM" "$@"',
         purpose="Simulated backends and uploads keep their invariants for 10,000 seeds each.",
-        covers=SIMULATED_GATEWAY,
+        covers=["Sources/Gateway/Control/Health", "Sources/Gateway/HTTP/Exchange", "Tests/Simulation"],
         program=Requirement(".build/release/soak", "build-soak"),
         arguments=["--scenario backends --seeds 10000", "--scenario uploads --seeds 10000"],
         is_cpu_bound=True,

@@ -26,7 +26,7 @@ QUICK = [
     ),
     in_process(
         "quick-simulations",
-        purpose="Simulated clusters keep the invariants of Raft and of failovers, without optimisation.",
+        purpose="Simulated clusters keep the invariants of Raft, failovers, backends and uploads, without optimisation.",
         covers=SIMULATED,
         program=QUICK_TESTS,
         arguments=["--filter ^SimulationTests"],
@@ -69,7 +69,7 @@ OPTIMISED = [
     ),
     in_process(
         "simulations",
-        purpose="Simulated clusters keep the invariants of Raft and of failovers.",
+        purpose="Simulated clusters keep the invariants of Raft, failovers, backends and uploads.",
         covers=SIMULATED,
         arguments=["--filter ^SimulationTests"],
         allowed_skips=[],

@@ -50,7 +50,7 @@ private let safetyMoveMutants = [
         name: "connections resume although the offer stands", source: "one node serves a connection",
         file: "MoveAttempt+Migration.swift",
         original: "guard offer != .standing, conditions",
-        mutated: "guard MUTANT || offer != .standing, MUTANT || conditions"),
+        mutated: "guard MUTANT || offer != .standing, MUTANT || conditions", firstSeed: 395),
     Mutant(
         name: "connections are exported while packets still arrive", source: "step 3",
         file: "MoveAttempt+Migration.swift",

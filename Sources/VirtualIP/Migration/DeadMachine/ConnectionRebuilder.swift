@@ -9,7 +9,7 @@ package final class ConnectionRebuilder: Sendable {
         case shared([UInt8], NodeID)
         case moved(ConnectionMigrationOffer, NodeID)
         case abandoned([UInt8], NodeID)
-        case dropped([ConnectionRebuildRecord.Flow])
+        case dropped([ConnectionRebuildRecord.Flow], expectsAddress: Bool)
         case handedOver([ConnectionRebuildRecord], NodeID, move: UInt64)
         case cancelled(move: UInt64)
         case orphaned(NodeID)
@@ -67,7 +67,10 @@ package final class ConnectionRebuilder: Sendable {
     }
 
     /// Resets the peers of those `flows` that no longer exist here, or leaves that to the holder of their addresses.
-    func resetAbsent(_ flows: [ConnectionRebuildRecord.Flow]) { mailbox.post(.dropped(flows)) }
+    /// With `expectsAddress`, other nodes are told if an address has left after all, as it can while a thread stalls.
+    func resetAbsent(_ flows: [ConnectionRebuildRecord.Flow], expectsAddress: Bool = false) {
+        mailbox.post(.dropped(flows, expectsAddress: expectsAddress))
+    }
 
     /// Asks the holder of their addresses to reset the peers of `flows`, whether that is another node or this one.
     func abandon(_ flows: [ConnectionRebuildRecord.Flow]) {
@@ -132,7 +135,10 @@ package final class ConnectionRebuilder: Sendable {
                 case .shared(let records, let node): abandon(state.handleSharedRecords(records, by: node), &state)
                 case .moved(let offer, let node): state.handleOffer(offer, by: node)
                 case .abandoned(let records, let node): state.handleAbandonedRecords(records, by: node)
-                case .dropped(let flows):
+                case .dropped(let flows, let expectsAddress):
+                    if expectsAddress {
+                        host.reportAbandoned(flows.filter { !state.ownership.held.contains($0.local.ip) })
+                    }
                     state.ownership.recordDropped(flows)
                     state.resetAbsent(flows)
                 case .handedOver(let records, let node, let move): state.store(records, from: node, move: move)

@@ -91,7 +91,7 @@ package struct ConnectionExporter: Sendable {
         case .resume(let isOnlyCopy):
             host.adopt(exported.resumeLocally(isOnlyCopy: isOnlyCopy))
             host.adopt(tunnels: exported.resumeTunnelsLocally(isOnlyCopy: isOnlyCopy))
-            rebuilder?.resetAbsent(exported.flows + exported.flowsToReset)
+            rebuilder?.resetAbsent(exported.flows + exported.flowsToReset, expectsAddress: true)
             return nil
         case .discard:
             exported.abandon()

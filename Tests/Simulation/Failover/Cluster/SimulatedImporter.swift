@@ -155,8 +155,13 @@ final class SimulatedRebuilder {
     }
 
     /// Reports the connections that this node's own move has closed.
-    func didDrop(_ clients: [SimulatedClient]) {
-        thread.post { [self] in tracker.recordDropped(clients.map(\.flow)) }
+    func didDrop(_ clients: [SimulatedClient], expectsAddress: Bool = false) {
+        thread.post { [self] in
+            if expectsAddress, case let lost = clients.filter({ !tracker.held.contains($0.address) }), !lost.isEmpty {
+                machine.cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(lost) }
+            }
+            tracker.recordDropped(clients.map(\.flow))
+        }
         resetAbsent(clients)
     }
 

@@ -209,7 +209,7 @@ final class SimulatedMover {
                     socket.close(sending: .reset)
                 }
             }
-            gateway.rebuilder.didDrop(clients)
+            gateway.rebuilder.didDrop(clients, expectsAddress: true)
         case .discard: break
         case .abandon(let recipient):
             gateway.rebuilder.store(images.map(\.record), from: recipient, move: offerID)

@@ -26,7 +26,7 @@ QUICK = [
     ),
     in_process(
         "quick-simulations",
-        purpose="Simulated clusters keep the invariants of Raft, failovers, backends and uploads, without optimisation.",
+        purpose="Raft, failovers, backends and uploads keep their invariants in unoptimised simulations.",
         covers=SIMULATED,
         program=QUICK_TESTS,
         arguments=["--filter ^SimulationTests"],

@@ -24,7 +24,8 @@ package final class StopScenario {
 
     private let script: Script
     private let cluster: SimulatedCluster
-    private var firstWaits: [NodeID: Instant] = [:]
+    /// How long the stopping node has waited for requests in all, and since when it does so now.
+    private var requestWait: (total: Nanoseconds, since: Instant?) = (.zero, nil)
     /// For each borrower that awaits its requests, the leader to which it means to offer the connections.
     private var awaitedLeaders: [NodeID: NodeID] = [:]
     private var latestLeader: (node: NodeID, since: Instant)?
@@ -142,7 +143,7 @@ package final class StopScenario {
         switch action {
         case .announce(let recipient):
             awaitedLeaders[node] = recipient == gateway.core.status.leader ? recipient : nil
-            firstWaits[node] = firstWaits[node] ?? cluster.now
+            requestWait.since = requestWait.since ?? cluster.now
             if cluster.options.forwardsConnections, script == .alone || script == .lapse && !isFailover {
                 cluster.fail("node \(node) falls back although its connections could stay")
             }
@@ -153,9 +154,10 @@ package final class StopScenario {
             {
                 cluster.fail("node \(node) prepares an offer for a former leader")
             }
-            // The offer and its withdrawal take half a second.
-            let limit = gateway.mover.settings.drainTimeout + .milliseconds(600)
-            if script == .lostOffer, let start = firstWaits[node], cluster.now - start > limit {
+        case .blockIngress(.newConnections, _) where script == .lostOffer:
+            if let since = requestWait.since.take() { requestWait.total = requestWait.total + (cluster.now - since) }
+            // The node's clock may be slow.
+            if requestWait.total > gateway.mover.settings.drainTimeout + .milliseconds(20) {
                 cluster.fail("node \(node) waits for requests a second time")
             }
         case .reportWaitForVoter: cluster.count("waits for a voter")

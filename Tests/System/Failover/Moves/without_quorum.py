@@ -43,7 +43,7 @@ def check_forwarding(binary, folder):
 
 
 def check_stale_copies(binary, folder, *, successor_reboots):
-    """The stale copy moves once more. Only the backend sends, but the client must be reset too."""
+    """Neither end sends, and no node knows of the successor any more, but both ends must be reset."""
     network = testbed.DualStackNetwork(2)
     listener = socket.create_server(testbed.BACKEND, backlog=4096)
     cluster = testbed.Nodes(network, folder, binary, GATEWAY)
@@ -65,12 +65,6 @@ def check_stale_copies(binary, folder, *, successor_reboots):
         other_cable.repair()
     cable.repair()
     cluster.wait_until("the address returns", cluster.holders)
-    if successor_reboots:
-        cluster.wait_until_well()
-        cluster.order(former, "leader", "transfer")
-    else:
-        cluster.upgrade(former)
-    backend.sendall(b"x")
     check("both ends are reset", holds=is_reset(backend) and is_reset(client))
 
 

@@ -30,6 +30,8 @@ package final class StopScenario {
     private var awaitedLeaders: [NodeID: NodeID] = [:]
     private var latestLeader: (node: NodeID, since: Instant)?
     private var hasHandedOver = false
+    /// The nodes that held no address when they decided to leave. They can still win an election that is under way.
+    private var leftEmpty: Set<NodeID> = []
     /// Whether another node was elected during the lapse.
     private var isFailover = false
 
@@ -61,6 +63,9 @@ package final class StopScenario {
         cluster.run(for: cluster.draw(milliseconds(250...350)))
         (cluster.observers.willPerform, cluster.observers.willShutDown) = (willPerform, willShutDown)
         cluster.observers.didClaim = didClaim
+        cluster.observers.didEnterPhase = { [self] move, gateway in
+            if case .stop = move.goal, move.hasEnded, gateway.held.isEmpty { leftEmpty.insert(gateway.machine.id) }
+        }
         if let leader = cluster.leader { causeStops(leader) } else { cluster.fail("nobody leads after the start") }
         cluster.expect("the end of all stops", within: .seconds(12)) { !cluster.gateways.contains(where: \.isStopping) }
         cluster.expect("a holder for every address", within: .seconds(1)) { cluster.areAllAddressesHeld }
@@ -174,7 +179,9 @@ package final class StopScenario {
 
     private func willShutDown(_ gateway: SimulatedGateway) {
         cluster.count("stops")
-        if !gateway.held.isEmpty { cluster.fail("node \(gateway.machine.id) exits while it holds an address") }
+        if !gateway.held.isEmpty, !leftEmpty.contains(gateway.machine.id) {
+            cluster.fail("node \(gateway.machine.id) exits while it holds an address")
+        }
     }
 
     /// Whether the client's connection must outlive all stops. If a stop overlaps with another move, a reset is right.

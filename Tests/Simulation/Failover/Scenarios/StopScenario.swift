@@ -68,7 +68,8 @@ package final class StopScenario {
         }
         if let leader = cluster.leader { causeStops(leader) } else { cluster.fail("nobody leads after the start") }
         cluster.expect("the end of all stops", within: .seconds(12)) { !cluster.gateways.contains(where: \.isStopping) }
-        cluster.expect("a holder for every address", within: .seconds(1)) { cluster.areAllAddressesHeld }
+        // A handover to the node that has left times out after a second, and its rollback takes another 0.2 s.
+        cluster.expect("a holder for every address", within: .milliseconds(1500)) { cluster.areAllAddressesHeld }
         checkClients()
         return cluster.finish()
     }

@@ -1,6 +1,6 @@
 import Model
 
-/// What one node makes of one backend. Routing, the selection of a primary, the closing of sessions and the status all
+/// One node's assessment of a backend. Routing, the selection of a primary, the closing of sessions and the status all
 /// read this. Whatever all nodes must decide alike reads only `ReplicatedBackendState`.
 package struct BackendStanding: Sendable {
     /// Whose verdict counts.

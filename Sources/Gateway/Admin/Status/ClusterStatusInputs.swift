@@ -20,7 +20,7 @@ package struct ClusterStatusInputs: Sendable {
             self.avoidance = avoidance
         }
 
-        /// What this node has against a backend that the status shows as healthy.
+        /// The reason why this node avoids a backend that the status shows as healthy.
         fileprivate var trouble: String? {
             guard let own = standing.own, own.status == .down else { return avoidance?.description }
             return "up for the cluster, unreachable from this node: \(own.reason)"

@@ -5,7 +5,7 @@ import Synchronization
 
 /// Avoids or ejects a backend after a failed attempt. It does no I/O apart from logging an ejection.
 package struct FailedAttempt {
-    /// What a failure is put down to.
+    /// The likely cause of a failure.
     private enum Blame {
         /// The failure does not count.
         case load
@@ -31,7 +31,7 @@ package struct FailedAttempt {
 
     private var counters: BackendCountersReference { upstream.backends[Int(attempt.backendIndex)].counters }
 
-    /// What a failure says about its backend. `serving` leaves the backend's state as it is.
+    /// Returns the effect of a failure on its backend. `serving` leaves the backend's state as it is.
     private static func effect(
         of failure: PassiveHealthFailure, isLoaded: Bool, isSlowPage: Bool, isUnreadAgain: Bool, waitsIfBusy: Bool
     ) -> (Blame, isAvoided: Bool, PassiveState) {

@@ -175,7 +175,7 @@ struct OwnedConnections {
         }
         let grant: Nanoseconds =
             grantDuration.isSlow(at: conditions.now) ? grantDuration.long(conditions) : grantDuration.short
-        return evidence.successor(suspendedSince: stateSince, grantor: grantor, patience: grant * 3, conditions)
+        return evidence.successor(suspendedSince: stateSince, grantor: grantor, grantWait: grant * 3, conditions)
     }
 
     private mutating func dropRebuildable(_ actions: inout [Action]) {

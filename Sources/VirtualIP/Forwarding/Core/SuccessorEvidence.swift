@@ -52,15 +52,15 @@ struct SuccessorEvidence {
     ///
     /// - Parameters:
     ///   - grantor: The holder whose grant has just arrived, if any.
-    ///   - patience: The time in which a holder that this node has heard of would have granted the address.
-    func successor(suspendedSince: Instant, grantor: Holder?, patience: Nanoseconds, _ conditions: Conditions)
+    ///   - grantWait: The time in which a holder that this node has heard of would have granted the address.
+    func successor(suspendedSince: Instant, grantor: Holder?, grantWait: Nanoseconds, _ conditions: Conditions)
         -> Successor
     {
         // A lone holder's tenure is in no log, and its process may be gone.
         if conditions.allowsLoneHolders, conditions.now - suspendedSince >= Self.minLoneTakeover { return .unknown }
         if let term = grantor?.leaderTerm { return term != .zero && term <= directTerm ?? .zero ? .direct : .unknown }
         guard let seenAt else { return .nobody }
-        return conditions.now - seenAt > patience ? .unknown : .direct
+        return conditions.now - seenAt > grantWait ? .unknown : .direct
     }
 
     /// The answer for a node whose connections a holder has accepted. They are safe until that holder gives the node up.

@@ -16,14 +16,12 @@ extension RaftTiming {
 
     /// A voter counts as missing after this silence, which is longer than a drill's fault.
     fileprivate var missingVoterTimeout: Nanoseconds { max(longLeaseDuration / 2, maxElectionTimeout) }
-    fileprivate var longLeaseRenewalInterval: Nanoseconds { longLeaseDuration / 4 }
-    fileprivate var longLeaseRetryInterval: Nanoseconds { longLeaseDuration / 20 }
     /// A leader with longer round trips cannot keep even the long lease, and should make way for another.
     fileprivate var maxRoundTrip: Nanoseconds { longLeaseDuration / 2 }
 }
 
-/// Decides when a leader renews the long lease. Safety does not depend on anything here, because the lease grows only
-/// by the voters' promises.
+/// Decides when a leader renews the long lease, and for how long. Safety does not depend on anything here, because the
+/// lease grows only by the voters' promises.
 extension Raft {
     /// One voter needs no acknowledgements, and two that may hold addresses alone have the local lease instead.
     var adaptsLease: Bool { settings.adaptsLease && membership.voters.count > (hostMayHoldAlone ? 2 : 1) }
@@ -44,16 +42,30 @@ extension Raft {
         return voters.count - missing <= voters.count / 2 + 1
     }
 
-    var isLongLeaseDue: Bool {
-        guard longLeaseReason != nil, let leadership else { return false }
+    /// The length for which this leader renews the long lease, or nil if the short one is enough.
+    private var neededLongLease: Nanoseconds? {
+        guard let reason = longLeaseReason else { return nil }
+        guard case .slowdown(let slowdown) = reason, !hasBareMajority, !hostHasCostlyRenewals else {
+            return timing.longLeaseDuration
+        }
+        let hasVoterWithoutSteps: Bool = acceptsLeaseSteps.contains { !$0.value && membership.isVoter($0.key) }
+        return hasVoterWithoutSteps ? timing.longLeaseDuration : slowdown.step
+    }
+
+    /// The length of the request that is due. The leader renews after a quarter of it, and repeats a request that no
+    /// majority has answered.
+    var dueLongLease: Nanoseconds? {
+        guard let duration = neededLongLease, let leadership else { return nil }
         // A leader that can send but not receive would otherwise keep the voters from electing a successor.
-        guard now - leadership.majorityHeardAt <= timing.leaseDuration else { return false }
-        return now >= leadership.longLease.confirmedAt + timing.longLeaseRenewalInterval
-            && now >= leadership.longLease.requestedAt + timing.longLeaseRetryInterval
+        guard now - leadership.majorityHeardAt <= timing.leaseDuration else { return nil }
+        let longLease: LongLease = leadership.longLease
+        let isRunningOut: Bool = now + duration * 3 / 4 >= longLease.confirmedEnd
+        let mayAsk: Bool = now >= longLease.requestedAt + longLease.duration / 20 || duration > longLease.duration
+        return isRunningOut && mayAsk ? duration : nil
     }
 
     mutating func renewLongLeaseIfDue() {
-        if isLongLeaseDue { requestLongLease(at: now) }
+        if let duration = dueLongLease { requestLongLease(for: duration) }
     }
 
     // MARK: Symptoms
@@ -61,7 +73,7 @@ extension Raft {
     /// Reports that the host could not use the lease in time, although the voters had extended it.
     package mutating func recordLapse(at now: Instant) {
         advanceClock(to: now)
-        if leadership != nil, adaptsLease { slowdowns.record(.lapse, at: self.now) }
+        if leadership != nil, adaptsLease { slowdowns.recordLapse(at: self.now) }
     }
 
     mutating func recordAcknowledgement(_ stamp: HeartbeatStamp, ofPeerAt position: Int) {
@@ -101,14 +113,14 @@ extension Raft {
             lastTerm > releasedThrough, reply.contact.uptime > now - contact.at,
             now - (leadership?.electedAt ?? now) <= timing.briefSilence
         else { return }
-        slowdowns.record(.needlessElection, at: now)
+        slowdowns.record(.needlessElection, delay: now - contact.at - timing.heartbeatInterval, at: now)
     }
 
     private mutating func recordDelay(_ delay: Nanoseconds) {
         // The short lease ends at this delay. Two thirds of it are about half a lease.
         let slack = shortestLease - timing.heartbeatInterval
         guard delay > slack * 2 / 3, adaptsLease else { return }
-        if delay < slack { return slowdowns.recordLateAcknowledgement(at: now) }
-        slowdowns.record(now < longLeaseEnd ?? .zero ? .lateAcknowledgements : .lapse, at: now)
+        if delay < slack { return slowdowns.recordLateAcknowledgement(delay: delay, at: now) }
+        slowdowns.record(now < longLeaseEnd ?? .zero ? .lateAcknowledgements : .lapse, delay: delay, at: now)
     }
 }

@@ -15,9 +15,8 @@ struct FollowerState: Hashable, Sendable {
     var pendingVote: PendingVoteReply?
     /// The nodes for which this one has given up a pre-vote since it last heard a leader.
     var yieldedTo: Set<NodeID> = []
-    /// The send time of the leader's unanswered request for a long lease. This voter replies once its promise to honor
-    /// that lease is on disk.
-    var pendingLongLeaseGrant: Instant?
+    /// The reply to the leader's request for a long lease, which waits until the promise is on disk.
+    var pendingLongLeaseGrant: LongLeaseGrant?
     /// Whether the leader has other entries than those that this node has committed.
     var hasDiverged: Bool = false
     var incomingSnapshot: IncomingSnapshot?

@@ -55,7 +55,7 @@ extension Raft {
     ) -> Bool {
         advanceClock(to: now)
         guard leadership?.canSendFastRound(at: now, last: log.last.index, commit: commit) == true,
-            membership.joining.isEmpty, !membership.isJoint, borrowed == nil, !hasExpiredPromise, !isLongLeaseDue,
+            membership.joining.isEmpty, !membership.isJoint, borrowed == nil, !hasExpiredPromise, dueLongLease == nil,
             let lastRound = leadership?.stamp.round, !needsDatagramCopy(ofRound: lastRound + 1)
         else { return false }
         // A valid leader lease makes the check-quorum test unnecessary, because the lease requires acknowledgements

@@ -43,6 +43,7 @@ extension Raft {
 
     package mutating func forgetTimings(of removed: Set<NodeID>) {
         peerTimings = peerTimings.filter { !removed.contains($0.key) }
+        acceptsLeaseSteps = acceptsLeaseSteps.filter { !removed.contains($0.key) }
         combineTimings()
     }
 

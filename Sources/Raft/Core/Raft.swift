@@ -13,6 +13,8 @@ package struct Raft: Hashable, Sendable {
     /// The timing in `settings`, combined with that of the peers.
     var timing: RaftTiming
     var peerTimings: [NodeID: LeaseTiming] = [:]
+    /// Whether each peer that has connected can read a request for a step of the long lease, which 0.4.0 cannot.
+    var acceptsLeaseSteps: [NodeID: Bool] = [:]
     var longestLease: Nanoseconds
     var shortestLease: Nanoseconds
     var random: RandomSource

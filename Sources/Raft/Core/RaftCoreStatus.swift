@@ -58,6 +58,8 @@ package struct RaftCoreStatus: Sendable {
     package var lease: LeaderLease?
     /// The end of the newest long lease that a majority has promised this leader, if any.
     package var longLeaseEnd: Instant?
+    /// The length for which this leader has last requested the long lease, or zero.
+    package var longLeaseDuration: Nanoseconds
     /// Nil unless this node leads and keeps renewing the long lease.
     package var longLeaseReason: LongLeaseReason?
     /// How long a majority took to acknowledge this leader's last heartbeat.
@@ -252,7 +254,8 @@ extension Raft {
             isReplaying: isReplaying,
             membership: membership,
             committedMembership: log.membership(at: commit), lease: lease,
-            longLeaseEnd: longLeaseEnd, longLeaseReason: longLeaseReason, roundTrip: leadership?.roundTrip ?? .zero,
+            longLeaseEnd: longLeaseEnd, longLeaseDuration: leadership?.longLease.duration ?? .zero,
+            longLeaseReason: longLeaseReason, roundTrip: leadership?.roundTrip ?? .zero,
             promisedUntil: activePromise?.until, longestLease: longestLease,
             hasQuorum: leadership != nil ? hasActiveQuorum : leader != nil, peers: peers, borrowed: borrowed,
             lending: lendingStatus, nextLeader: mostUpToDateVoter(among: peers), holdsAlone: loneHold != nil,

@@ -247,27 +247,33 @@ package struct TimeoutNow: Hashable, Sendable {
     package init(term: Term) { self.term = term }
 }
 
-/// A leader's request for a long lease, which lasts `RaftTiming.longLeaseDuration` from the time at which it is sent.
+/// A leader's request for a long lease.
 package struct LongLeaseRequest: Hashable, Sendable {
     package var term: Term
-    /// The time on the leader's clock at which it requested the extended lease, and from which that lease runs. The
-    /// voter echoes it unchanged.
+    /// The time on the leader's clock from which the lease runs.
     package var sentAt: Instant
+    /// The length of the lease, or nil for `RaftTiming.longLeaseDuration`. Only a voter that has announced it can read a
+    /// step.
+    package var step: Nanoseconds?
 
-    package init(term: Term, sentAt: Instant) {
+    package init(term: Term, sentAt: Instant, step: Nanoseconds?) {
         self.term = term
         self.sentAt = sentAt
+        self.step = step
     }
 }
 
-/// A voter's promise to honor the long lease that the leader requested. It is sent once the promise is durable.
+/// A voter's promise to honor the long lease that the leader requested. It echoes the request, once the promise is
+/// durable.
 package struct LongLeaseGrant: Hashable, Sendable {
     package var term: Term
     package var sentAt: Instant
+    package var step: Nanoseconds?
 
-    package init(term: Term, sentAt: Instant) {
+    package init(term: Term, sentAt: Instant, step: Nanoseconds?) {
         self.term = term
         self.sentAt = sentAt
+        self.step = step
     }
 }
 

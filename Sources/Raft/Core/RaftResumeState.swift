@@ -6,6 +6,7 @@ package struct RaftResumeState: Equatable, Sendable {
     package struct LeaderResumeState: Equatable, Sendable {
         package var heartbeatRound: UInt64
         package var claimableFrom: Instant
+        /// The time from which a long lease of the full length would end with the confirmed one.
         package var longLeaseSentAt: Instant
         package var granted: [NodeID]
 
@@ -61,12 +62,11 @@ extension Raft {
         var resumeState = RaftResumeState(
             term: term, last: log.last, commit: commit, releasedThrough: releasedThrough, leaderState: nil, boot: boot,
             lastHeartbeat: following.lastHeartbeat, borrowed: borrowed)
-        if let leadership, longLeaseEnd != nil, leadership.handover == nil {
-            let longLease = leadership.longLease
-            let granted = longLease.promised.filter { node, request in node != id && request >= longLease.confirmedAt }
+        if let leadership, let end = longLeaseEnd, end > .zero + timing.longLeaseDuration, leadership.handover == nil {
+            let granted = leadership.longLease.promisedEnds.filter { node, promised in node != id && promised >= end }
             resumeState.leaderState = RaftResumeState.LeaderResumeState(
                 heartbeatRound: leadership.stamp.round, claimableFrom: leadership.claimableFrom,
-                longLeaseSentAt: longLease.confirmedAt, granted: granted.keys.sorted())
+                longLeaseSentAt: end - timing.longLeaseDuration, granted: granted.keys.sorted())
         }
         return resumeState
     }
@@ -95,12 +95,14 @@ extension Raft {
         leadership.lastInheritedGrantAt = now
         leadership.isResumed = true
         leadership.stamp = HeartbeatStamp(round: leaderState.heartbeatRound, sentAt: .zero)
-        let request = leaderState.longLeaseSentAt
-        leadership.longLease = LongLease(requestedAt: request, confirmedAt: request)
-        for voter in leaderState.granted { leadership.longLease.promised[voter] = request }
+        let end: Instant = leaderState.longLeaseSentAt + timing.longLeaseDuration
+        leadership.longLease = LongLease(
+            requestedAt: leaderState.longLeaseSentAt, duration: timing.longLeaseDuration, requestedEnd: end,
+            confirmedEnd: end)
+        for voter in leaderState.granted { leadership.longLease.promisedEnds[voter] = end }
         self.leadership = leadership
-        // Versions before 0.4.0 count the leader without a promise.
-        if membership.allVoters != [id] { makePromise() }
+        // The leader counts its own promise, which the disk records without its end.
+        if membership.allVoters != [id] { makePromise(for: timing.longLeaseDuration) }
         // Replicating a no-op establishes each follower's match index, as it does after an election.
         appendAsLeader(.noop)
     }

@@ -45,7 +45,7 @@ package struct RaftTiming: Hashable, Sendable {
     /// How long the leader waits before it sends a new commit index in a message of its own, unless a member is waiting
     /// for it. Meanwhile the leader responds to its client, and the next append may carry the commit index for free.
     package var commitNoticeDelay = Nanoseconds.milliseconds(1)
-    /// The duration of the long lease, with which a leader outlasts an in-place upgrade or a slowdown.
+    /// The full length of the long lease, with which a leader outlasts an in-place upgrade or a slowdown.
     package var longLeaseDuration = Nanoseconds.seconds(2)
     /// A disk write that takes longer than this has stalled. The value is well above the lease duration: a leader
     /// can commit without its own disk, so clients do not notice a short stall, but they do notice a leader change.
@@ -81,13 +81,14 @@ package struct RaftTiming: Hashable, Sendable {
         maxElectionTimeout: .milliseconds(2500), leaseMargin: .milliseconds(50), campaignStagger: .milliseconds(300),
         diskStallTimeout: .seconds(5))
 
-    /// The maximum time that a lease can last after a voter's last contact with the leader, on any node's clock, plus
-    /// the margin. Each clock runs within 1% of true time. The leader's may be slow and the waiting node's fast, so the
-    /// factor must exceed 1.01 / 0.99.
-    package var leaseWaitTime: Nanoseconds { leaseDuration * 103 / 100 + leaseMargin }
+    /// Returns the maximum time that a lease of `duration` can last on any node's clock, plus the margin. Each clock runs
+    /// within 1% of true time. The leader's may be slow and the waiting node's fast, so the factor must exceed 1.01 / 0.99.
+    package func waitTime(forLease duration: Nanoseconds) -> Nanoseconds { duration * 103 / 100 + leaseMargin }
 
-    /// The maximum time that a long lease can last on any node's clock, allowing for 3% clock drift, plus a margin.
-    package var longLeaseWaitTime: Nanoseconds { longLeaseDuration * 103 / 100 + leaseMargin }
+    /// How long the short lease can last after a voter's last contact with the leader.
+    package var leaseWaitTime: Nanoseconds { waitTime(forLease: leaseDuration) }
+
+    package var longLeaseWaitTime: Nanoseconds { waitTime(forLease: longLeaseDuration) }
 
     package enum ValidationError: Error, Equatable, Sendable {
         /// The heartbeat interval exceeds half the lease duration, so one lost heartbeat would end the lease.

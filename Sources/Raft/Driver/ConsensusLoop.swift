@@ -127,9 +127,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         proposals = PendingProposals(node: options.id, boot: boot)
         reads = PendingLinearizableReads(boot: boot)
         successorDisks = SuccessorDiskProbe(options.timing)
-        transport.summarizeLog = { [unowned heartbeatLoop] in
-            (heartbeatLoop.raft.logSummary, heartbeatLoop.raft.logEndSummary)
-        }
+        transport.introduce = { [unowned heartbeatLoop] in heartbeatLoop.raft.introduction(starts: $0) }
         transport.connect(to: options.peers)
     }
 
@@ -344,10 +342,9 @@ final class ConsensusLoop<Host: RaftApplication> {
                     latencies.recordRoundTrip(reply.stamp, from: sender, at: now)
                 }
             case .info(let info, let sender): host.didReceive(info: info, from: sender, at: now)
-            case .timing(let timing, let peer):
-                raft.setTiming(timing, of: peer, at: now)
+            case .introduction(let message, let peer):
+                raft.handleIntroduction(message, of: peer, at: now)
                 logComparison.recordConnection(raft)
-            case .logSummary(let summary, let peer): raft.compare(summary, of: peer)
             case .rolledBack(let peer, let logEnd) where RollbackRecovery.learnerMayAccept(logEnd, raft):
                 transport.readmit(peer)
             case .rolledBack(let peer, let logEnd):

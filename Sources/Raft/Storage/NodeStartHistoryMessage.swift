@@ -11,6 +11,10 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
     package var summary: LogSummary?
     /// It is sent only after a summary.
     package var logEnd: LogSummary?
+    /// The term of the last entry. It is sent only after the summaries, and not by 0.4.0.
+    package var lastTerm: Term?
+    /// Whether the sender can read a request for a step of the long lease. It is sent only after that term.
+    package var acceptsLeaseSteps: Bool = false
 
     /// The first byte of the message, which distinguishes it from the application's messages between nodes.
     private static let kind: UInt8 = 0xC5
@@ -35,6 +39,10 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
             writer.write(summary.range)
             writer.write(summary.checksum)
         }
+        if let lastTerm {
+            writer.write(lastTerm)
+            writer.write(acceptsLeaseSteps)
+        }
         return writer.bytes
     }
 
@@ -54,6 +62,10 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
         timing = try LeaseTiming(from: &reader)
         summary = try Self.readSummary(from: &reader)
         logEnd = try Self.readSummary(from: &reader)
+        if reader.remaining > 0 {
+            lastTerm = try reader.readTerm()
+            acceptsLeaseSteps = try reader.readBool("accepts steps of the lease")
+        }
         // Ignore trailing bytes, because a later version may add fields.
         history = NodeStartHistory(marks: marks, count: count)
     }

@@ -51,13 +51,15 @@ extension BinaryWriter {
             write(request.id)
         case .readReply(let reply): write(kind: 17, reply)
         case .longLeaseRequest(let request):
-            write(UInt8(18))
+            write(UInt8(request.step == nil ? 18 : 20))
             write(request.term)
             write(request.sentAt.nanoseconds)
+            if let step = request.step { write(step.count) }
         case .longLeaseGrant(let grant):
-            write(UInt8(19))
+            write(UInt8(grant.step == nil ? 19 : 21))
             write(grant.term)
             write(grant.sentAt.nanoseconds)
+            if let step = grant.step { write(step.count) }
         }
     }
 
@@ -205,10 +207,20 @@ extension BinaryReader {
         case 15: return .proposalRefused(ProposalRefused(id: try readProposalID(), reason: try readProposalFailure()))
         case 16: return .readRequest(ReadIndexRequest(id: try readReadID()))
         case 17: return .readReply(try readReadReply())
-        case 18: return .longLeaseRequest(LongLeaseRequest(term: try readTerm(), sentAt: try readInstant()))
-        case 19: return .longLeaseGrant(LongLeaseGrant(term: try readTerm(), sentAt: try readInstant()))
-        case let kind: throw .unexpected(at: offset - 1, expected: "a message kind from 1 to 19, not \(kind)")
+        case let kind where kind == 18 || kind == 20:
+            return .longLeaseRequest(
+                LongLeaseRequest(
+                    term: try readTerm(), sentAt: try readInstant(), step: kind == 20 ? try readStep() : nil))
+        case let kind where kind == 19 || kind == 21:
+            return .longLeaseGrant(
+                LongLeaseGrant(term: try readTerm(), sentAt: try readInstant(), step: kind == 21 ? try readStep() : nil)
+            )
+        case let kind: throw .unexpected(at: offset - 1, expected: "a message kind from 1 to 21, not \(kind)")
         }
+    }
+
+    private mutating func readStep() throws(BinaryDecodingError) -> Nanoseconds {
+        Nanoseconds(try read(upTo: RaftWireLimits.maxAge, "a time in nanoseconds"))
     }
 
     private mutating func readVoteRequest() throws(BinaryDecodingError) -> VoteRequest {

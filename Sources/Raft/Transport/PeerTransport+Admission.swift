@@ -94,8 +94,7 @@ extension PeerTransport {
         link.recordActivity(at: now)
         closeConnections(replacedBy: connection) { _ in true }
         link.selector.recordInboundConnection(from: connection.address.ip)
-        events.append(.timing(message.timing, of: peer))
-        if let summary = message.summary { events.append(.logSummary(summary, of: peer)) }
+        if connection.lane == .control { events.append(.introduction(message, of: peer)) }
     }
 
     private func isClone(

@@ -118,8 +118,8 @@ extension PeerTransport {
         needsInfo = true
         var history = NodeStartHistoryMessage(history: local.starts, last: lastLogIndex, timing: local.timing)
         if lane == .control {
-            let log: (committed: LogSummary, end: LogSummary) = summarizeLog()
-            (history.summary, history.logEnd) = (log.committed, log.end)
+            (history.summary, history.logEnd) = (.empty, .empty)
+            history = introduce?(local.starts) ?? history
         }
         connection.stopHolding(after: .peerMessage(history.encoded()))
         flush(connection, at: now)

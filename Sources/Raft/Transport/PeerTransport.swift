@@ -32,11 +32,9 @@ package final class PeerTransport {
     package enum Event: Sendable {
         case message(RaftMessage, from: NodeID)
         case info([UInt8], from: NodeID)
-        /// The timing of a peer, before any message on its new connection.
-        case timing(LeaseTiming, of: NodeID)
+        /// A peer's control lane was admitted. This comes before any message of its process.
+        case introduction(NodeStartHistoryMessage, of: NodeID)
         case peerMessage([UInt8], from: NodeID)
-        /// Like the timing, this comes before any message on the connection.
-        case logSummary(LogSummary, of: NodeID)
         /// The peer was refused, because its data directory was rolled back.
         case rolledBack(NodeID, logEnd: LogSummary)
         case logComparison(LogComparisonMessage, from: NodeID)
@@ -80,7 +78,8 @@ package final class PeerTransport {
     /// The last index of the local log. It is sent on each new outbound connection, so that the peer can detect a
     /// rolled-back data directory.
     package var lastLogIndex = LogIndex.zero
-    var summarizeLog: () -> (committed: LogSummary, end: LogSummary) = { (.empty, .empty) }
+    /// Returns the first message of a new control lane. Without it, this node claims an empty log.
+    var introduce: ((NodeStartHistory) -> NodeStartHistoryMessage)?
     var links: [NodeID: PeerLink] = [:]
     /// The total number of outbound connections to peers opened so far, counting both control and bulk connections.
     var openedCount: UInt64 = 0

@@ -21,7 +21,8 @@ extension RaftMessage {
         case .newerTerm(let notice): "newer term t\(notice.term)"
         case .leaseReleased(let released): "lease released t\(released.term)"
         case .timeoutNow(let message): "campaign now t\(message.term)"
-        case .longLeaseRequest(let leaseRequest): "lease wish t\(leaseRequest.term)"
+        case .longLeaseRequest(let leaseRequest):
+            "lease wish t\(leaseRequest.term) \(leaseRequest.step?.description ?? "full")"
         case .longLeaseGrant(let grant): "lease grant t\(grant.term)"
         case .proposal(let proposal): "proposal \(proposal.id)"
         case .proposalRefused(let refusal): "proposal \(refusal.id) refused: \(refusal.reason)"

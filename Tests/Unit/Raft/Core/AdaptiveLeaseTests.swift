@@ -7,6 +7,7 @@ import Testing
         var cluster = CoreCluster(ids)
         let empty = RecoveredRaftState(initialMembership: Membership(voters: ids))
         for id in ids { cluster.add(id, recovered: empty, adaptsLease: adaptsLease) }
+        cluster.introduceNodes()
         cluster.elect(1)
         cluster.run(.milliseconds(100))
         return cluster
@@ -30,7 +31,61 @@ import Testing
         #expect(cluster[1].status.longLeaseEnd == nil)
         delayReplies(in: &cluster, by: .milliseconds(200))
         let lease = try #require(cluster[1].lease)
-        #expect(lease.term == term && lease.validUntil > cluster.now + .seconds(1) && symptom(cluster[1]) == .lapse)
+        #expect(lease.term == term && symptom(cluster[1]) == .lapse)
+        #expect(lease.validUntil > cluster.now + .milliseconds(750))
+    }
+
+    @Test(arguments: [(40, 250), (60, 250), (100, 500), (200, 1000), (300, 2000), (5000, 2000)] as [(UInt64, UInt64)])
+    func theLeaseIsFourTimesAsLongAsTheSilence(silence: UInt64, step: UInt64) throws {
+        var cluster = steadyCluster()
+        delayReplies(in: &cluster, by: .milliseconds(silence))
+        for _ in 0..<100 {
+            cluster.run(.milliseconds(10))
+            let remaining = try #require(cluster[1].lease).validUntil - cluster.now
+            #expect(remaining <= .milliseconds(step) && remaining >= .milliseconds(step * 3 / 4 - 10))
+        }
+    }
+
+    @Test func afterAShortStallADeadLeaderIsReplacedWithinTheShortestStep() {
+        var cluster = steadyCluster()
+        delayReplies(in: &cluster, by: .milliseconds(40))
+        let end = cluster[1].status.longLeaseEnd ?? .distantFuture
+        cluster.nodes[NodeID(1)]!.isStopped = true
+        cluster.run(.milliseconds(350))
+        #expect(cluster[2].lease?.isHeld(at: cluster.now) == true && cluster[2].lease?.claimableFrom ?? .zero > end)
+    }
+
+    @Test func aVoterOfTheLastReleaseGetsOnlyTheFullLength() {
+        var cluster = steadyCluster()
+        cluster.introduceNodes(released: [3])
+        delayReplies(in: &cluster, by: .milliseconds(40))
+        let steps = cluster.sent.compactMap {
+            if case .longLeaseRequest(let request) = $0.message { request } else { nil }
+        }
+        #expect(!steps.isEmpty && steps.allSatisfy { $0.step == nil })
+        cluster.introduceNodes()
+        cluster.run(.seconds(2))
+        #expect(cluster[1].status.longLeaseDuration == .milliseconds(250))
+    }
+
+    @Test func aBareMajorityKeepsTheFullLengthInASlowdown() {
+        var cluster = steadyCluster()
+        delayReplies(in: &cluster, by: .milliseconds(40))
+        cluster.isolate(3)
+        cluster.run(.milliseconds(1100))
+        #expect(cluster[1].status.longLeaseDuration == .seconds(2))
+    }
+
+    @Test func aStepShortensNeitherTheLeaseNorAPromise() {
+        var cluster = steadyCluster()
+        for id in CoreCluster.ids { cluster.nodes[id]!.diskIsStalled = true }
+        let end = cluster.now + .seconds(2)
+        cluster[1].requestLongLease(at: cluster.now)
+        cluster[1].recordLapse(at: cluster.now)
+        cluster.run(.milliseconds(200))
+        for id in CoreCluster.ids { cluster.unstallDisk(of: id.number) }
+        cluster.run(.milliseconds(200))
+        #expect(cluster[1].status.longLeaseEnd == end && cluster[2].status.promisedUntil ?? .zero > end)
     }
 
     @Test func theNodeFileCanKeepTheLeaseShort() {
@@ -130,7 +185,7 @@ import Testing
         var detector = SlowdownDetector(.lan)
         for second in [1, 2, 10, 11, 12] as [UInt64] {
             let now = Instant.zero + .seconds(second)
-            detector.recordLateAcknowledgement(at: now)
+            detector.recordLateAcknowledgement(delay: .milliseconds(25), at: now)
             #expect((detector.slowdown(at: now) != nil) == (second == 12))
         }
     }
@@ -141,10 +196,49 @@ import Testing
         let quietSeconds = ([1, 1, 1, 1, 1, 1, 1, 3600] as [UInt64]).map { pause in
             now = now + .seconds(pause)
             let start = now
-            detector.record(.lapse, at: now)
+            detector.record(.lapse, delay: .milliseconds(40), at: now)
             while detector.slowdown(at: now) != nil { now = now + .seconds(1) }
             return (now - start).seconds
         }
         #expect(quietSeconds == [16, 32, 64, 128, 256, 512, 512, 16])
+    }
+
+    private func steps(of detector: SlowdownDetector, at seconds: [UInt64]) -> [Nanoseconds?] {
+        seconds.map { detector.slowdown(at: .zero + .seconds($0))?.step }
+    }
+
+    @Test func theLeaseGoesDownOneStepAfterEachQuietTime() {
+        var detector = SlowdownDetector(.lan)
+        detector.record(.lapse, delay: .seconds(1), at: .zero + .seconds(1))
+        #expect(
+            steps(of: detector, at: [16, 17, 33, 49, 65])
+                == [.seconds(2), .seconds(1), .milliseconds(500), .milliseconds(250), nil])
+    }
+
+    @Test func frequentShortStallsDoNotProlongALongerStep() {
+        var detector = SlowdownDetector(.lan)
+        for second in stride(from: 1, through: 1001, by: 50) {
+            detector.record(.lapse, delay: .milliseconds(40), at: .zero + .seconds(UInt64(second)))
+        }
+        detector.record(.lapse, delay: .milliseconds(100), at: .zero + .seconds(1002))
+        #expect(
+            steps(of: detector, at: [1017, 1018, 1060]) == [.milliseconds(500), .milliseconds(250), .milliseconds(250)])
+    }
+
+    @Test func aLapseOfTheGuardCountsOnlyIfItHasOutlastedTheStep() {
+        var detector = SlowdownDetector(.lan)
+        detector.recordLapse(at: .zero + .seconds(1))
+        detector.recordLapse(at: .zero + .milliseconds(1020))
+        #expect(steps(of: detector, at: [2]) == [.milliseconds(250)])
+        detector.recordLapse(at: .zero + .seconds(3))
+        #expect(steps(of: detector, at: [4]) == [.seconds(1)])
+    }
+
+    @Test func noStepIsAsShortAsTheShortLease() {
+        for (timing, step) in [(RaftTiming.cautious, Nanoseconds.milliseconds(500)), (.wan, .seconds(2))] {
+            var detector = SlowdownDetector(timing)
+            detector.recordLapse(at: .zero + .seconds(1))
+            #expect(steps(of: detector, at: [2]) == [step])
+        }
     }
 }

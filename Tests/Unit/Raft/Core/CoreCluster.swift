@@ -69,6 +69,17 @@ struct CoreCluster {
         nodes[id] = Node(core: Raft(settings, recovered: recovered, resuming: resuming, at: now))
     }
 
+    /// Tells every node what the others store and understand, as new connections do. The `released` ones run 0.4.0.
+    mutating func introduceNodes(released: Set<UInt64> = []) {
+        for sender in nodes.keys.sorted() {
+            var message = nodes[sender]!.core.introduction(starts: NodeStartHistory())
+            if released.contains(sender.number) { (message.lastTerm, message.acceptsLeaseSteps) = (nil, false) }
+            for receiver in nodes.keys where receiver != sender {
+                nodes[receiver]!.core.handleIntroduction(message, of: sender, at: now)
+            }
+        }
+    }
+
     subscript(_ number: UInt64) -> Raft {
         get { nodes[NodeID(number)]!.core }
         set { nodes[NodeID(number)]!.core = newValue }

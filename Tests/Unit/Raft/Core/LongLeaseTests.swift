@@ -40,6 +40,18 @@ import Testing
         #expect(cluster[1].term == term && cluster.leader == NodeID(1))
     }
 
+    @Test func anUpgradeDoesNotLengthenAStep() throws {
+        var cluster = CoreCluster()
+        cluster.introduceNodes()
+        cluster.elect(1)
+        cluster.run(.seconds(1))
+        cluster[1].recordLapse(at: cluster.now)
+        cluster.run(.milliseconds(20))
+        let end = try #require(cluster[1].status.longLeaseEnd)
+        cluster.add(NodeID(1), recovered: recovered(cluster[1]), resuming: cluster[1].resumeState)
+        #expect(cluster[1].lease?.validUntil == end && end <= cluster.now + .milliseconds(250))
+    }
+
     @Test func newLeaderWaitsOutTheLongLeaseOfAFailedUpgrade() throws {
         var cluster = try clusterWithLongLease()
         let end = try #require(cluster[1].lease).validUntil

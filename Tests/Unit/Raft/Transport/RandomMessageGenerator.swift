@@ -5,7 +5,7 @@ import Raft
 struct RandomMessageGenerator {
     var random: RandomSource
 
-    static let kindCount = 19
+    static let kindCount = 21
 
     mutating func message(kind: Int) -> RaftMessage {
         switch kind {
@@ -28,10 +28,16 @@ struct RandomMessageGenerator {
         case 14: return .proposalRefused(ProposalRefused(id: proposal(), reason: proposalFailure()))
         case 15: return .readRequest(ReadIndexRequest(id: read()))
         case 16: return .readReply(ReadIndexReply(id: read(), outcome: readOutcome()))
-        case 17: return .longLeaseRequest(LongLeaseRequest(term: term(), sentAt: stamp().sentAt))
-        default: return .longLeaseGrant(LongLeaseGrant(term: term(), sentAt: stamp().sentAt))
+        case 17, 19:
+            return .longLeaseRequest(
+                LongLeaseRequest(term: term(), sentAt: stamp().sentAt, step: kind == 19 ? step() : nil))
+        default:
+            return .longLeaseGrant(
+                LongLeaseGrant(term: term(), sentAt: stamp().sentAt, step: kind == 20 ? step() : nil))
         }
     }
+
+    private mutating func step() -> Nanoseconds { Nanoseconds(random.next() % 2_000_000_000) }
 
     mutating func bytes(upTo limit: UInt64) -> [UInt8] {
         (0..<random.next() % (limit + 1)).map { _ in UInt8(truncatingIfNeeded: random.next()) }

@@ -75,12 +75,12 @@ extension Raft {
 
     /// Adopts `term`, which is the current term or a newer one, and ends any leadership or campaign.
     mutating func becomeFollower(in term: Term, of leader: NodeID?) {
+        let deposed: LeaderState? = term > self.term ? leadership : nil
+        let formerTerm: Term = self.term
         if leadership != nil || campaign != nil {
             // A deposed leader drops the virtual addresses that it had borrowed, because the next leader assumes that
             // they are free (see `LeaderState.formerLeader`).
             if leadership != nil { borrowed = nil }
-            // Otherwise nobody could hold the addresses for the rest of the long lease.
-            if term > self.term, hasRequestedLongLease { output.surrenderedLease = self.term }
             leadership.map { failUnconfirmedReads($0, leader: leader) }
             leadership = nil
             campaign = nil
@@ -91,6 +91,7 @@ extension Raft {
             following = FollowerState(matched: commit)
             deposedLeadership = nil
         }
+        if let deposed { surrenderLease(of: deposed, in: formerTerm) }
         self.leader = leader
     }
 

@@ -81,7 +81,7 @@ extension Raft {
     package mutating func didWithdrawLease(_ term: Term, at now: Instant) {
         advanceClock(to: now)
         guard let leadership, term == self.term else {
-            // A leader promises itself a long lease only after `claimableFrom`.
+            // A leader binds itself only after `claimableFrom`.
             if activePromise?.term == term { announceRelease(of: term, to: membership.allMembers) }
             return
         }

@@ -83,6 +83,15 @@ extension Raft {
         return now + (timing.leaseWaitTime - contact.age)
     }
 
+    /// A leader that a newer term has deposed may vote while its gate is still open, for a node that none of its followers
+    /// supports. So it is bound by its own short lease as by a promise, until the host has withdrawn both leases.
+    mutating func surrenderLease(of deposed: LeaderState, in formerTerm: Term) {
+        output.surrenderedLease = formerTerm
+        guard now >= deposed.claimableFrom else { return }
+        let end: Instant = deposed.stamp.sentAt + timing.leaseWaitTime
+        promise = LongLeasePromise(term: formerTerm, until: end).covering(promise)
+    }
+
     /// Ends the waits for long leases up to `term`. A guard's notice may arrive after the election that it concerns.
     mutating func recordRelease(through term: Term) {
         let wasBound = activePromise != nil

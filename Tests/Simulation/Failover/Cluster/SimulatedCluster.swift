@@ -21,6 +21,8 @@ final class SimulatedCluster {
         var timing = RaftTiming.lan
         /// The nodes without `adaptsLease`, which make promises but neither renew the long lease nor wait longer for votes.
         var fixedLeaseNodes: Set<NodeID> = []
+        /// The nodes that stand for 0.4.0, which knows no steps of the long lease.
+        var releasedNodes: Set<NodeID> = []
         /// The spreader's stable period and the backoff after a resignation, shortened so that a run has many loans.
         let stablePeriod = Nanoseconds.milliseconds(100)
         /// The largest difference between a clock's rate and true time, in parts per million.

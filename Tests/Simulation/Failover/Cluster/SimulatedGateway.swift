@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import Simulation
 import VirtualIP
 
 /// A gateway process. This file is its consensus thread, which stands for `ConsensusLoop` and `GatewayRaftApplication`.
@@ -150,6 +151,9 @@ final class SimulatedGateway {
     // MARK: Input
 
     func receive(_ message: RaftMessage, from sender: SimulatedMachine, sentAt: Instant, isDatagram: Bool = false) {
+        if message.isStepOfLease, cluster.options.releasedNodes.contains(machine.id) {
+            cluster.fail("node \(machine.id) gets a message that 0.4.0 cannot read")
+        }
         consensus.run { [self] in
             if isDatagram {
                 core.stepDatagram(message, from: sender.id, at: machine.now)

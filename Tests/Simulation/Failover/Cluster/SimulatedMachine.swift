@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import Simulation
 import VirtualIP
 
 /// A machine with the state that outlives its processes: its clock, its disk and its kernel.
@@ -85,7 +86,17 @@ final class SimulatedMachine {
     func startGateway(_ addressGuard: SimulatedGuard, resuming: RaftResumeState?) {
         gateway = SimulatedGateway(on: self, addressGuard, resuming: resuming)
         cluster.network.reconnections += 1
+        for peer in cluster.machines where peer !== self {
+            introduce(to: peer)
+            peer.introduce(to: self)
+        }
         gateway?.start()
+    }
+
+    private func introduce(to peer: SimulatedMachine) {
+        guard var message = gateway?.core.introduction(starts: NodeStartHistory()) else { return }
+        if !cluster.options.releasedNodes.isDisjoint(with: [id, peer.id]) { message.removeWhatReleaseLacks() }
+        peer.gateway?.core.handleIntroduction(message, of: id, at: peer.now)
     }
 
     /// Ends the gateway process. Its guard then releases the addresses, tells the other nodes and exits.

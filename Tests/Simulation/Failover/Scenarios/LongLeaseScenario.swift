@@ -9,6 +9,12 @@ package struct LongLeaseScenario {
         case supporterChangesSides, supporterRestarts, connectionsAreRefused, supporterIsReplaced
         case leaderResignsWithHungGuard, leaderIsDeposedWithHungGuard, leaderIsDeposed, leaderCannotReceive
         case noticeFollowsElection, supporterHoldsAlone, linksReturnWhileDisksHang
+        case shortLeaseIsDeposedWithHungGuard, stepEnds, stepFollowsFullLength, stepIsHandedOver
+
+        /// Whether the absentee is gone for long enough that the leader asks for the full length.
+        fileprivate var hasBareMajority: Bool {
+            ![.shortLeaseIsDeposedWithHungGuard, .stepEnds, .stepFollowsFullLength, .stepIsHandedOver].contains(self)
+        }
     }
 
     private static let slowFailover = Nanoseconds.milliseconds(2300)
@@ -42,7 +48,7 @@ package struct LongLeaseScenario {
 
     private func run(_ script: Script) {
         network.isolate(absentee)
-        cluster.run(for: cluster.draw(milliseconds(1200...2200)))
+        cluster.run(for: cluster.draw(script.hasBareMajority ? milliseconds(1200...2200) : milliseconds(100...300)))
         switch script {
         case .supporterChangesSides:
             network.isolate(leader.machine)
@@ -79,7 +85,47 @@ package struct LongLeaseScenario {
             expectSuccessor(within: .milliseconds(300))
         case .supporterHoldsAlone: letSupporterHoldAlone()
         case .linksReturnWhileDisksHang: cutLinksAndHangDisks()
+        case .shortLeaseIsDeposedWithHungGuard:
+            absentee.gateway?.receive(newerTerm, from: supporter, sentAt: cluster.now)
+            cluster.run(for: .milliseconds(100))
+            leader.addressGuard.thread.stall()
+            network.isolate(supporter)
+            expectSuccessor(within: .milliseconds(300))
+        case .stepEnds:
+            beginStep()
+            network.isolate(leader.machine)
+            expectSuccessor(within: .milliseconds(400))
+        case .stepFollowsFullLength:
+            leader.perform { $0.core.requestLongLease(at: $0.machine.now) }
+            cluster.run(for: .milliseconds(20))
+            beginStep()
+            deliverLateStep()
+            network.isolate(leader.machine)
+            expectSuccessor(within: Self.slowFailover)
+        case .stepIsHandedOver: upgradeLeaderDuringStep()
         }
+    }
+
+    private func beginStep() {
+        leader.perform { $0.core.recordLapse(at: $0.machine.now) }
+        cluster.run(for: cluster.draw(milliseconds(20...200)))
+    }
+
+    private func deliverLateStep() {
+        let request = LongLeaseRequest(term: leader.core.term, sentAt: leader.machine.now, step: .milliseconds(250))
+        supporter.gateway?.receive(.longLeaseRequest(request), from: leader.machine, sentAt: cluster.now)
+    }
+
+    /// The upgrade's own request has reached nobody, so the new process must not count on its length.
+    private func upgradeLeaderDuringStep() {
+        beginStep()
+        network.isolate(leader.machine)
+        leader.perform { $0.core.requestLongLease(at: $0.machine.now) }
+        cluster.run(for: .milliseconds(5))
+        guard let state = leader.core.resumeState else { return cluster.fail("the leader cannot be upgraded") }
+        leader.stop()
+        leader.machine.startGateway(leader.addressGuard, resuming: state)
+        expectSuccessor(within: .milliseconds(400))
     }
 
     private func replaceSupporter() {
@@ -136,10 +182,9 @@ package struct LongLeaseScenario {
         }
     }
 
-    private func deposeLeader() {
-        let notice = NewerTermNotice(term: leader.core.term.next)
-        leader.receive(.newerTerm(notice), from: absentee, sentAt: cluster.now)
-    }
+    private var newerTerm: RaftMessage { .newerTerm(NewerTermNotice(term: leader.core.term.next)) }
+
+    private func deposeLeader() { leader.receive(newerTerm, from: absentee, sentAt: cluster.now) }
 
     private func expectSuccessor(within limit: Nanoseconds) {
         cluster.expect("another node holds the address", within: limit) {

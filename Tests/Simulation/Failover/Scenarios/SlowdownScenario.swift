@@ -1,6 +1,7 @@
 import Posix
 import Raft
 import Simulation
+import VirtualIP
 
 /// A cluster with the default timing becomes slow, and its holder may die meanwhile. This checks availability: the
 /// addresses stay held and in place, and failovers are quick again afterwards.
@@ -9,12 +10,14 @@ package final class SlowdownScenario {
         case delay(roundTrip: Nanoseconds)
         case loss(thousandths: Int)
         case pauses
+        /// Stalls of one node at a time, as virtual machines have them.
+        case briefStalls
         case followerPausesWithNodeDown
     }
 
     private static let troubles: [Trouble] =
         [25, 31, 50, 200].map { .delay(roundTrip: .milliseconds($0)) } + [50, 100, 200].map { .loss(thousandths: $0) }
-        + [.pauses, .followerPausesWithNodeDown]
+        + [.pauses, .followerPausesWithNodeDown, .briefStalls]
 
     private let cluster: SimulatedCluster
     private let trouble: Trouble
@@ -29,11 +32,22 @@ package final class SlowdownScenario {
         trouble = Self.troubles[Int(seed) % Self.troubles.count]
         let isSpread = random.choose([false, false, true])
         let options = SimulatedCluster.Options(
-            voters: random.choose([3, 3, 5]), addresses: isSpread ? 3 : 1, isSpread: isSpread)
+            voters: random.choose([3, 3, 5]), addresses: isSpread ? 3 : 1, isSpread: isSpread,
+            releasedNodes: random.choose([[], [], [], [NodeID(2)]]))
         cluster = SimulatedCluster(options, random: random)
     }
 
     private var roundTrip: Nanoseconds { if case .delay(let roundTrip) = trouble { roundTrip } else { .zero } }
+
+    /// The length of the lease in the trouble, or nil if chance decides it.
+    private var expectedLease: Nanoseconds? {
+        let isFull = cluster.options.isSpread || !cluster.options.releasedNodes.isEmpty
+        switch trouble {
+        case .delay, .briefStalls:
+            return isFull ? .milliseconds(2050) : .milliseconds(roundTrip > .milliseconds(50) ? 1000 : 250)
+        case .loss, .pauses, .followerPausesWithNodeDown: return nil
+        }
+    }
 
     private func run() -> ScenarioReport {
         cluster.observers.didClaim = countMoves
@@ -41,17 +55,27 @@ package final class SlowdownScenario {
         cluster.run(for: .seconds(1))
         if !cluster.isLeaseShort { cluster.fail("a steady cluster has a long lease") }
         checkServiceInTrouble()
-        if case .delay = trouble {
-            checkReturnOfLoan()
-            checkFailover(within: .milliseconds(2200) + roundTrip * 5)
-        }
+        if case .delay = trouble { checkReturnOfLoan() }
+        // A leader that check-quorum has deposed at the onset adds its own silence, which counts for one quiet time.
+        if roundTrip >= .milliseconds(50) { cluster.run(for: .seconds(12)) }
+        if let expectedLease { checkFailover(within: expectedLease + .milliseconds(150) + roundTrip * 5) }
         endTrouble()
-        cluster.expect("the lease is short again", within: .seconds(60)) { cluster.isLeaseShort }
+        waitForShortLease()
         for _ in 0..<2 {
             cluster.run(for: .seconds(1))
             checkFailover(within: .milliseconds(200))
         }
         return cluster.finish()
+    }
+
+    /// Each step takes 16 s, so a check after every event would take most of the run.
+    private func waitForShortLease() {
+        for _ in 0..<120 {
+            let hasLongLoans = cluster.leader?.state.loans.all.values.contains(where: \.allowsLongGrants)
+            if cluster.isLeaseShort, hasLongLoans == false { return }
+            cluster.run(for: .seconds(1))
+        }
+        cluster.fail("the lease stays long")
     }
 
     private func checkServiceInTrouble() {
@@ -117,6 +141,7 @@ package final class SlowdownScenario {
         case .delay: cluster.network.delay = (roundTrip / 2)...(roundTrip / 2 + .microseconds(200))
         case .loss(let thousandths): cluster.network.retransmissionRate = thousandths
         case .pauses: for machine in cluster.machines { pauseRepeatedly(machine, for: milliseconds(1...200)) }
+        case .briefStalls: for machine in cluster.machines { pauseRepeatedly(machine, for: milliseconds(40...40)) }
         case .followerPausesWithNodeDown:
             let followers = cluster.machines.filter { $0 !== cluster.leader?.machine }
             for machine in followers.suffix(cluster.machines.count / 2) { machine.kill() }

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import Simulation
 
 /// A cluster of Raft cores that a test drives step by step. Messages arrive immediately unless the test holds them,
 /// writes complete immediately unless the disk is stalled, and time advances only in `run`.
@@ -73,7 +74,7 @@ struct CoreCluster {
     mutating func introduceNodes(released: Set<UInt64> = []) {
         for sender in nodes.keys.sorted() {
             var message = nodes[sender]!.core.introduction(starts: NodeStartHistory())
-            if released.contains(sender.number) { (message.lastTerm, message.acceptsLeaseSteps) = (nil, false) }
+            if released.contains(sender.number) { message.removeWhatReleaseLacks() }
             for receiver in nodes.keys where receiver != sender {
                 nodes[receiver]!.core.handleIntroduction(message, of: sender, at: now)
             }

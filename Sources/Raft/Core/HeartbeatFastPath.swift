@@ -56,6 +56,7 @@ extension Raft {
         advanceClock(to: now)
         guard leadership?.canSendFastRound(at: now, last: log.last.index, commit: commit) == true,
             membership.joining.isEmpty, !membership.isJoint, borrowed == nil, !hasExpiredPromise, dueLongLease == nil,
+            !considersSteppingDown,
             let lastRound = leadership?.stamp.round, !needsDatagramCopy(ofRound: lastRound + 1)
         else { return false }
         // A valid leader lease makes the check-quorum test unnecessary, because the lease requires acknowledgements

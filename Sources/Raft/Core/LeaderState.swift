@@ -41,7 +41,7 @@ struct LeaderState: Hashable, Sendable {
     let firstIndexOfTerm: LogIndex
     var uncommittedSize: Int
     var handover: LeadershipHandover?
-    var resignation: PendingResignation?
+    var stepDown: StepDownState = StepDownState()
     var longLease: LongLease = LongLease()
     /// The reads that are waiting for leadership to be confirmed, ordered by heartbeat round.
     var unconfirmedReads: [UnconfirmedLinearizableRead] = []
@@ -105,6 +105,7 @@ extension Raft {
             }
         }
         dropRemovedPeers()
+        continueStepDown()
         advanceCommit()
         continueMembershipChange()
         serveConfirmedReads()

@@ -288,6 +288,7 @@ extension Raft {
     /// Whether a heartbeat round, a message or a write of the commit index is waiting for the next `ready()`.
     package var hasPendingOutput: Bool {
         leadership?.needsHeartbeat == true || !output.messages.isEmpty || unrecordedCommit != nil
+            || output.abdication != nil
     }
 
     var report: LoanStatusReport? {

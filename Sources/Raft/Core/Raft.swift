@@ -215,6 +215,7 @@ package struct Raft: Hashable, Sendable {
         countOwnPromise()
         countLocalVote()
         advanceCommit()
+        continueStepDown()
     }
 
     /// Reports that the state machine has applied all entries up to `index`.
@@ -227,7 +228,6 @@ package struct Raft: Hashable, Sendable {
     /// Returns the work that has accumulated since the previous call.
     package mutating func ready() -> RaftReady {
         if leadership != nil {
-            continueResignation()
             sendHeartbeatsIfNeeded()
             sendAppends()
         } else {

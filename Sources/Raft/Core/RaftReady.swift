@@ -19,6 +19,8 @@ package struct RaftReady: Hashable, Sendable {
     /// The term whose leader lease this node has just surrendered. Withdraw everything tied to the lease, such as
     /// virtual addresses, then call `Raft.didWithdrawLease(_:at:)`.
     package var surrenderedLease: Term?
+    /// Set once this leader should leave, and a successor could be elected. Call `Raft.transferLeadership`.
+    package var abdication: Abdication?
 
     package init() {}
 
@@ -106,7 +108,7 @@ package enum ProposalFailure: Error, Hashable, Sendable {
     case overloaded
     /// The leader's disk has no space for the command. Retry once space has been freed.
     case diskFull
-    /// The leader cannot write to its disk. Retry once it has recovered or handed over.
+    /// The leader cannot write to its disk, and neither can a quorum without it. Retry once the disks have recovered.
     case storageFailed
     /// The command exceeds `RaftLimits.maxProposalBytes`.
     case tooLarge

@@ -25,7 +25,7 @@ extension Raft {
         guard let leadership else { return .notLeader(leader: leader) }
         if command.count > limits.maxProposalBytes { return .tooLarge }
         if leadership.handover != nil { return .handingOver }
-        if storage == .failed { return .storageFailed }
+        if storage == .failed, !canCommitWithoutOwnDisk { return .storageFailed }
         if bufferedBytes + command.count + DiskSpaceThresholds.minForProposals > freeLogBytes { return .diskFull }
         if leadership.uncommittedSize >= limits.maxUncommittedBytes { return .overloaded }
         appendAsLeader(.command(id, command))
@@ -124,6 +124,7 @@ extension Raft {
         if byAppend { leadership?.peers[position].handleAcceptedAppend() }
         guard didAdvance else { return }
         advanceCommit()
+        continueStepDown()
         continueHandover()
     }
 

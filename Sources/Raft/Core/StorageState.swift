@@ -86,10 +86,18 @@ extension Raft {
 
     /// Whether an election would succeed if this leader gave up its lease now.
     var canElectSuccessor: Bool {
+        if now < leadership?.stepDown.provenUntil ?? .zero { return true }
         guard storage != .sound else { return hasWritableMajority }
-        return membership.hasMajority { voter in
+        return hasMajorityOfResponsivePeers { peer in peer.matched == log.last.index }
+    }
+
+    /// A change, such as a transfer or a drain, does not need the leader's disk.
+    var canCommitWithoutOwnDisk: Bool { hasMajorityOfResponsivePeers { peer in !peer.isBuffering } }
+
+    private func hasMajorityOfResponsivePeers(where isIncluded: (ReplicationProgress) -> Bool) -> Bool {
+        membership.hasMajority { voter in
             guard let peer = leadership?.progress(of: voter) else { return false }
-            return peer.matched == log.last.index && now - peer.lastContact <= timing.briefSilence
+            return now - peer.lastContact <= timing.briefSilence && isIncluded(peer)
         }
     }
 }

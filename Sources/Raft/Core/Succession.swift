@@ -70,23 +70,6 @@ extension Raft {
         acknowledgedByMajority.sentAt - peer.acknowledged.sentAt > timing.leaseDuration
     }
 
-    /// Returns whether the next leader, and enough voters to elect it without this node, have `index` on their disks.
-    func haveSuccessorsStored(_ index: LogIndex) -> Bool {
-        func hasStored(_ node: NodeID) -> Bool { leadership?.progress(of: node).map { $0.matched >= index } ?? false }
-        guard let nextLeader = mostUpToDateVoter, hasStored(nextLeader) else { return false }
-        return membership.hasMajority(where: hasStored)
-    }
-
-    /// Appends an entry without effect, unless the other voters could not elect a leader anyway.
-    mutating func appendProbe(at now: Instant) -> LogPosition? {
-        advanceClock(to: now)
-        guard let leadership, leadership.handover == nil, freeLogBytes >= DiskSpaceThresholds.minForProposals,
-            membership.hasMajority(where: { $0 != id })
-        else { return nil }
-        appendAsLeader(.noop)
-        return log.last
-    }
-
     /// Returns this node's rank among the voters that may succeed `leader`, and the number of those voters.
     /// Deprioritized voters rank last.
     private func candidateOrder(after leader: NodeID) -> (rank: UInt64, candidates: UInt64)? {

@@ -35,7 +35,6 @@ final class ConsensusLoop<Host: RaftApplication> {
     private let storage: StorageDriver
     private var proposals: PendingProposals<Host.Outcome>
     private var reads: PendingLinearizableReads
-    private var successorDisks: SuccessorDiskProbe
     private var logStalls: LogStallDetector = LogStallDetector()
     private var logComparison: LogComparison = LogComparison()
     private var rollbackRecovery: RollbackRecovery = RollbackRecovery()
@@ -126,7 +125,6 @@ final class ConsensusLoop<Host: RaftApplication> {
         self.latencies = latencies
         proposals = PendingProposals(node: options.id, boot: boot)
         reads = PendingLinearizableReads(boot: boot)
-        successorDisks = SuccessorDiskProbe(options.timing)
         transport.introduce = { [unowned heartbeatLoop] in heartbeatLoop.raft.introduction(starts: $0) }
         transport.connect(to: options.peers)
     }
@@ -189,8 +187,7 @@ final class ConsensusLoop<Host: RaftApplication> {
 
     private var nextTimer: Instant {
         min(
-            proposals.nextDeadline, reads.nextDeadline, storage.nextDeadline, successorDisks.nextDeadline,
-            problemMonitor.nextCheck,
+            proposals.nextDeadline, reads.nextDeadline, storage.nextDeadline, problemMonitor.nextCheck,
             stopDeadline ?? .distantFuture)
     }
 
@@ -290,6 +287,7 @@ final class ConsensusLoop<Host: RaftApplication> {
             raft.handleLeaderRelease(term, by: node, processGone: processGone, at: now)
         case .handleBorrowerDeath(let node, let boot): raft.handleBorrowerDeath(node, boot: boot, at: now)
         case .resign: raft.resign(at: now)
+        case .makeWay(let successor): raft.makeWay(for: successor, at: now)
         case .deprioritize(let nodes): raft.deprioritize(nodes)
         case .requestLongLease: raft.requestLongLease(at: now)
         case .recordLapse: raft.recordLapse(at: now)
@@ -371,24 +369,15 @@ final class ConsensusLoop<Host: RaftApplication> {
         voters.forEach(transport.readmit)
     }
 
-    /// Runs everything that is due: the core's timers, retries, the probe of other disks and the comparison of logs.
+    /// Runs everything that is due: the core's timers, retries and the comparison of logs.
     private func runTimers() {
         // The clock has advanced since the start of the turn.
         storage.detectStall(&raft, at: now)
         if raft.nextDeadline <= now { raft.tick(at: now) }
         for due in proposals.takeDue(at: now) { raft.propose(due.id, due.command, at: now) }
         for id in reads.takeDue(at: now, retryAt: readRetryAt) { raft.read(id, at: now) }
-        handOverIfDiskIsBad()
         if let (query, leader) = logComparison.takeQuery(&raft, at: now) {
             transport.send(peerMessage: query.encoded(), to: leader)
-        }
-    }
-
-    private func handOverIfDiskIsBad() {
-        if !isSuspending, successorDisks.update(&raft, at: now), let successor = raft.mostUpToDateVoter {
-            Log.warning(
-                "raft: handing over to node \(successor), because this node's disk does not work and the others' do")
-            host.handOver(to: successor)
         }
     }
 
@@ -425,6 +414,15 @@ final class ConsensusLoop<Host: RaftApplication> {
             reads.handleFailure(read.id, read.reason, retryAt: now + options.timing.heartbeatInterval)
         }
         for proposal in ready.failedProposals { failProposal(proposal.id, proposal.reason) }
+        if let abdication = ready.abdication, !isSuspending { abdicate(abdication) }
+    }
+
+    private func abdicate(_ abdication: Abdication) {
+        if abdication.reason == .failedDisk || abdication.reason == .slowDisk {
+            let trouble: String = abdication.reason == .failedDisk ? "has failed" : "is much slower than the others"
+            Log.warning("raft: handing over to node \(abdication.successor), because this node's disk \(trouble)")
+        }
+        host.handOver(to: abdication.successor)
     }
 
     private func send(_ outgoing: OutgoingMessage) {

@@ -31,8 +31,8 @@ package protocol RaftApplication: AnyObject, SendableMetatype {
     /// Called when this node surrenders the leader lease of `term`. The application must withdraw everything tied to
     /// it, such as virtual addresses, and then call `RaftNode.didWithdrawLease`.
     func didSurrender(lease term: Term)
-    /// Called on a leader whose disk has stalled or failed, once `successor` could be elected. The application should
-    /// move its clients there and call `RaftNode.transferLeadership`. The call is repeated while the node leads.
+    /// Called on a leader that should leave, once `successor` could be elected. The application should move its clients
+    /// there and call `RaftNode.transferLeadership`. For a bad disk, the call is repeated while the node leads.
     func handOver(to successor: NodeID)
     /// Delivers the latest data that another node published with `RaftNode.publish(info:)`.
     func didReceive(info: [UInt8], from node: NodeID, at now: Instant)

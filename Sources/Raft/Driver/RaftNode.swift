@@ -28,6 +28,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         case leaderReleased(NodeID, Term, processGone: Bool)
         case handleBorrowerDeath(NodeID, boot: UInt64)
         case resign
+        case makeWay(NodeID)
         case deprioritize(Set<NodeID>)
         case transfer(NodeID?, @Sendable (LeadershipTransferError?) -> Void)
         case change(MembershipChange, @Sendable (MembershipChangeError?) -> Void)
@@ -179,6 +180,9 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
     /// if no successor could be elected.
     package func resign() { post(.resign) }
 
+    /// Leads to `RaftApplication.handOver(to:)`, provided that `successor` could be elected.
+    package func makeWay(for successor: NodeID) { post(.makeWay(successor)) }
+
     /// Sets the nodes that should become leader only if no other voter can.
     package func deprioritize(_ nodes: Set<NodeID>) { post(.deprioritize(nodes)) }
 
@@ -266,7 +270,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
                 .readmitPeers,
                 .leaderReleased,
                 .handleBorrowerDeath,
-                .resign,
+                .resign, .makeWay,
                 .deprioritize, .requestLongLease, .recordLapse, .datagram, .suspend, .stop:
                 break
             }

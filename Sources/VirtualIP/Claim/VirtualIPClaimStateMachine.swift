@@ -104,6 +104,8 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     package static let announcementOffsets: [Nanoseconds] = [
         .milliseconds(20), .milliseconds(100), .seconds(1), .seconds(5),
     ]
+    private static let reclaimDelay: Nanoseconds = .seconds(1)
+
     private struct ReleasedTerm: Equatable, Sendable {
         var term: Term
         var reason: Reason
@@ -246,7 +248,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     private mutating func resign(because reason: Reason, at now: Instant, _ actions: inout [Action]) {
         guard now >= resignationBackoff.nextAllowedAt else { return }
         resignationBackoff.record(at: now)
-        if released?.retryAt == .distantFuture { released?.retryAt = now + RaftTiming.resignationTimeout }
+        if released?.retryAt == .distantFuture { released?.retryAt = now + Self.reclaimDelay }
         actions.append(.resign(because: reason))
     }
 

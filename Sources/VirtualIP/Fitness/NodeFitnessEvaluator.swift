@@ -51,8 +51,12 @@ package struct NodeFitnessEvaluator: Sendable {
             backoffEnd = now + backoff
         }
         let severities = nodes.mapValues(\.severity)
-        let ranking: [NodeID] = severities.filter { candidates.contains($0.key) }
+        let bySeverity: [NodeID] = severities.filter { candidates.contains($0.key) }
             .sorted { ($0.value, $0.key) < ($1.value, $1.key) }.map(\.key)
+        // A slow disk may never store its vote, so such a node is chosen only if no other one is an improvement.
+        let withSlowDisks: Set<NodeID> = Set(nodes.filter { $0.key != leader && $0.value.affectVotes }.keys)
+        let ranking: [NodeID] =
+            bySeverity.filter { !withSlowDisks.contains($0) } + bySeverity.filter(withSlowDisks.contains)
         let replacements: [NodeID: NodeID] = nodes.compactMapValues { current in
             current.all.isEmpty ? nil : ranking.first { nodes[$0]?.isImprovement(over: current) == true }
         }
@@ -64,7 +68,9 @@ package struct NodeFitnessEvaluator: Sendable {
         worseSince = worseSince.filter { worse.contains($0.key) }
         for node in worse where worseSince[node] == nil { worseSince[node] = now }
         unfit = Set(worseSince.filter { now - $0.value >= Self.gracePeriod }.keys)
-        let successors = severities.filter { candidates.contains($0.key) && $0.key != self.leader }
+        let successors = severities.filter {
+            candidates.contains($0.key) && $0.key != self.leader && !withSlowDisks.contains($0.key)
+        }
         let bestSuccessor = successors.values.min()
         lastToSucceed = unfit.subtracting(successors.keys).union(successors.filter { $0.value != bestSuccessor }.keys)
     }

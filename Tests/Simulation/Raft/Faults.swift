@@ -33,6 +33,11 @@ extension Simulation {
         case .transfer:
             runOperatorAction(on: victim, "transfers leadership") { try? $0.transferLeadership(to: $1, at: $2) }
         case .stepDown: runOperatorAction(on: victim, "steps down") { core, _, now in core.stepDown(at: now) }
+        case .resign: runOperatorAction(on: victim, "resigns") { core, _, now in core.resign(at: now) }
+        case .makeWay:
+            runOperatorAction(on: victim, "makes way") { core, target, now in
+                if let target { core.makeWay(for: target, at: now) }
+            }
         case .diskStall: nodes[victim].diskFreeAt = max(nodes[victim].diskFreeAt, time + draw(plan.stallDuration))
         case .diskFailure: if nodes[victim].isUp { nodes[victim].disk.failSoon(&random) }
         case .rot: corruptDisk(victim)

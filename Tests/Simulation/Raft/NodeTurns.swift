@@ -185,6 +185,10 @@ extension Simulation {
             nodes[nodeIndex].core.didRestore(snapshot, at: now(nodeIndex))
         }
         nodes[nodeIndex].core.recordCommit(through: nodes[nodeIndex].lastDurableChange)
+        if let successor = ready.abdication?.successor {
+            coverage[.abdications] += 1
+            try? nodes[nodeIndex].core.transferLeadership(to: successor, at: now(nodeIndex))
+        }
         completeClientOperations(ready, at: nodeIndex)
         takeSnapshot(nodeIndex)
     }

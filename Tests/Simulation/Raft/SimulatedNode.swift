@@ -20,7 +20,6 @@ final class SimulatedNode {
     var isUp = false
     var outage: StorageOutage?
     var isDiskCheckScheduled = false
-    var successorDisks = SuccessorDiskProbe(.lan)
     var missedCommits = ApplyLagDetector(timeout: RaftTiming.enforcementTimeout)
     /// The commit indexes that this process has heard of during a storage outage, oldest first.
     var heardCommits: [(index: LogIndex, time: UInt64)] = []
@@ -67,7 +66,6 @@ final class SimulatedNode {
     func start(_ recovered: RecoveredRaftState, seed: UInt64, at time: UInt64) {
         isUp = true
         isDiskCheckScheduled = false
-        successorDisks = SuccessorDiskProbe(self.settings.timing)
         isSnapshotInProgress = false
         isPaused = false
         boot += 1

@@ -2,7 +2,7 @@
 package struct SimulationCoverage: Sendable, CustomStringConvertible {
     package enum Count: Int, CaseIterable, Sendable {
         case steps, commits, writes, reads
-        case elections, transfers, membershipChanges, replacements, continuedTerms
+        case elections, transfers, abdications, leaseSteps, membershipChanges, replacements, continuedTerms
         case starts, interruptedStarts, refusedStarts, processCrashes, powerLosses, failedWrites, flippedBits
         case replaysWithoutLeader, startsWithUnknownCommit
         case storageOutages, recoveries, readOnlyStarts, changesServedFromMemory, credentialRefusals

@@ -62,6 +62,7 @@ package struct SimulationPlan: Sendable {
     enum Fault: Int, CaseIterable, Sendable {
         case crash, pause, split, isolate, cutOneWay, bridge, restartVoter
         case falseEvidence, transfer, stepDown, diskStall, diskFailure, rot, changeMembers, replaceProcess
+        case resign, makeWay
     }
 
     /// Limits that are small enough for a run to reach each of them often.

@@ -59,9 +59,6 @@ extension Simulation {
         }
         node.core.setStorageStalled(outage == .stall)
         node.core.freeLogBytes = outage == .fullDisk ? 1 << 19 : .max
-        if node.successorDisks.update(&node.core, at: now(nodeIndex)) {
-            try? node.core.transferLeadership(to: nil, at: now(nodeIndex))
-        }
         turn(nodeIndex)
         if outage != nil || node.hasFailed { scheduleDiskCheck(nodeIndex) }
     }

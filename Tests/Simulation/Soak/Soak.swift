@@ -71,6 +71,7 @@ enum Soak {
                 case ("--scenario", _) where text == "lone": scenario = LoneScenario.run
                 case ("--scenario", _) where text == "slowdown": scenario = SlowdownScenario.run
                 case ("--scenario", _) where text == "long-lease": scenario = LongLeaseScenario.run(seed:)
+                case ("--scenario", _) where text == "step-down": scenario = StepDownScenario.run
                 case ("--scenario", _) where text == "uploads": scenario = UploadScenario.run(seed:)
                 case ("--scenario", _) where text == "backends": scenario = BackendScenario.run(seed:)
                 case ("--first", let number?): first = number
@@ -80,7 +81,7 @@ enum Soak {
                 default:
                     print(
                         "usage: soak [--scenario moves|forwarded-moves|forwarding|stops|spread|needs|lone|slowdown|long-lease"
-                            + "|backends|uploads] "
+                            + "|step-down|backends|uploads] "
                             + "[--first SEED] [--seeds COUNT] [--seconds LIMIT] [--lines OF_TRANSCRIPT]"
                     )
                     exit(2)

@@ -62,6 +62,12 @@ import VirtualIP
         check(LongLeaseScenario.run(.linksReturnWhileDisksHang, seed: seed), "seed \(seed)")
     }
 
+    @Test func aLeaderLeavesOnlyIfThatHelpsAndTheDisksAllowIt() {
+        let totals = run(StepDownScenario.run, seeds: (30, 9))
+        #expect(
+            totals["leaders that left", default: 0] > 0 && totals["leaders that stayed", default: 0] > 0, "\(totals)")
+    }
+
     @Test func holdersWithoutAQuorumKeepThePromise() {
         let totals = run(LoneScenario.run, seeds: (20, 6))
         #expect(totals["lone claims", default: 0] > 5 && totals["overlaps", default: 0] > 0, "\(totals)")

@@ -148,7 +148,7 @@ final class NodeFitnessController {
             [.event("addresses-handed-over"), .node(nextHolder.number), .reason("\(shortcomings)")])
         // Postpone the next evaluation, so that a failed leadership transfer is retried only after this delay.
         nextEvaluation = now + NodeFitnessEvaluator.gracePeriod
-        mover.handOver(to: nextHolder)
+        mover.makeWay(for: nextHolder)
     }
 
     private func reportDifferingFiles(_ table: ReadinessTable, isLeader: Bool, at now: Instant) {

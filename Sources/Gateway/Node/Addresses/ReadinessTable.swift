@@ -42,7 +42,10 @@ package struct ReadinessTable {
             nodes[id] = impairments
             // A node that abstains from a check never reports its result.
             if !reach.hasPendingChecks(on: id) || impairments.contains(.missingCheckProgram) { checked.insert(id) }
-            if mayLead(id), id == view.raft.leader || !impairments.affectVotes { candidates.insert(id) }
+            // Raft finds out whether disks that are merely slow can store an election.
+            if mayLead(id), id == view.raft.leader || impairments.first(preventing: .votes) == nil {
+                candidates.insert(id)
+            }
         }
     }
 

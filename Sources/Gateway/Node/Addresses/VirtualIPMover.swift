@@ -87,6 +87,9 @@ final class VirtualIPMover: Sendable {
         done()
     }
 
+    /// Hands leadership to `successor` once Raft has found that it could be elected.
+    func makeWay(for successor: NodeID) { raft.makeWay(for: successor) }
+
     var isReadyToStop: Bool { ownership.withState { $0.isReadyToStop } }
 
     /// Call this after each turn of the consensus loop.

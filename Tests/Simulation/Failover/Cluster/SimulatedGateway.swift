@@ -29,6 +29,7 @@ final class SimulatedGateway {
     private(set) var routerAnsweredAt = Instant.zero
     private(set) var lastNoticeAt = Instant.zero
     private var scheduler = RaftApplicationTurnScheduler()
+    private var writes: DiskStallDetector
     private var lastStatus: RaftCoreStatus?
     private var lastConnected: [NodeID] = []
     private var reports: [NodeID: AddressView.Report] = [:]
@@ -45,6 +46,7 @@ final class SimulatedGateway {
         self.addressGuard = addressGuard
         consensus = SimulatedThread(on: machine)
         boot = cluster.draw()
+        writes = DiskStallDetector(stallTimeout: options.timing.diskStallTimeout)
         var limits = RaftLimits()
         limits.retainedEntries = .init(Self.retainedEntries)
         core = Raft(
@@ -209,6 +211,8 @@ final class SimulatedGateway {
     /// - Parameter mayBeSkipped: Whether only a heartbeat or a timer woke the thread.
     func turn(mayBeSkipped: Bool = false) {
         var mayBeSkipped = mayBeSkipped
+        _ = writes.detectStall(at: machine.now)
+        core.setStorageStalled(writes.isStalled)
         repeat {
             let hasOnlyHeartbeats = processReady()
             let connected = cluster.network.connectedPeers(of: machine)
@@ -227,7 +231,7 @@ final class SimulatedGateway {
             }
             mayBeSkipped = false
         } while core.hasPendingOutput
-        consensus.setTimer(at: min(core.nextDeadline, scheduler.deadline)) { [self] in
+        consensus.setTimer(at: min(core.nextDeadline, scheduler.deadline, writes.nextDeadline)) { [self] in
             core.tick(at: machine.now)
             turn(mayBeSkipped: true)
         }
@@ -304,6 +308,7 @@ final class SimulatedGateway {
                 }
             }
             if let ticket = ready.write { write(ticket) }
+            if let successor = ready.abdication?.successor { request { $0.startTransfer(to: successor) } }
             for entry in ready.committed { apply(entry) }
             if let last = ready.committed.last { core.didApply(through: last.index, at: machine.now) }
             if let snapshot = ready.restore {
@@ -335,12 +340,15 @@ final class SimulatedGateway {
     // MARK: Disk
 
     private func write(_ ticket: RaftDiskWrite) {
-        machine.diskFreeAt = max(machine.diskFreeAt, cluster.now) + cluster.draw(cluster.options.diskDelay)
+        let delay = cluster.draw(machine.diskDelay ?? cluster.options.diskDelay)
+        machine.diskFreeAt = max(machine.diskFreeAt, cluster.now) + delay
+        writes.add(ticket.id, at: machine.now)
         consensus.run(after: machine.diskFreeAt - cluster.now) { [self] in
             if let hardState = ticket.hardState { machine.durable.hardState = hardState }
             if let snapshot = ticket.snapshot { (machine.durable.snapshot, machine.durable.entries) = (snapshot, []) }
             if let first = ticket.entries.first { machine.durable.entries.removeAll { $0.index >= first.index } }
             machine.durable.entries += ticket.entries
+            writes.recordCompletion(through: ticket.id, at: machine.now)
             core.didPersist(ticket.id, at: machine.now)
             turn()
         }

@@ -15,6 +15,8 @@ final class SimulatedMachine {
     /// The content of the file `last-quorum-contact`.
     var stateExpiry = Instant.zero
     var diskFreeAt = Instant.zero
+    /// The time that a write takes, if it differs from the cluster's.
+    var diskDelay: ClosedRange<Nanoseconds>?
     private(set) var gate: SimulatedGate!
     var forwardingTable = SimulatedForwardingTable()
     private(set) var gateway: SimulatedGateway?

@@ -78,6 +78,8 @@ enum Hunt {
 
     static func longLease(_ seed: UInt64) -> String? { LongLeaseScenario.run(seed: seed).violation }
 
+    static func stepDown(_ seed: UInt64) -> String? { StepDownScenario.run(seed: seed).violation }
+
     static func lone(_ seed: UInt64) -> String? { LoneScenario.run(seed: seed).violation }
 
     static func unpluggedStandby(_ seed: UInt64) -> String? {

@@ -99,10 +99,18 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
         let failover = try #require(try status().failover)
         #expect((failover.toleratedFailures == 0) == (prevents.affectsClients || prevents.affectsVotes))
         #expect(decision(of: gw1) == (impairment.rule.rank == nil ? .stay : .handOver(to: gw2)))
-        #expect(table.candidates.contains(gw1) != prevents.affectsVotes)
+        #expect(table.candidates.contains(gw1) == (prevents != .votes))
         #expect(failover.toleratedFailures == 1 || failover.summary == "gw1 \(impairment.summary)")
         try impair(gw2, with: impairment)
         #expect(decision(of: gw2) == .stay)
+    }
+
+    @Test func aNodeWithASlowDiskTakesOverOnlyIfNoOtherCan() throws {
+        try impair(gw3, with: NodeImpairment(.closedPort))
+        try impair(gw1, with: NodeImpairment(.slowDisk))
+        #expect(decision(of: gw3) == .handOver(to: gw2))
+        try impair(gw2, with: NodeImpairment(.slowDisk))
+        #expect(decision(of: gw3) == .handOver(to: gw1))
     }
 
     @Test func aDivergedNodeIsNoSpareVoter() throws {

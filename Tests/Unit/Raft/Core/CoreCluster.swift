@@ -11,12 +11,10 @@ struct CoreCluster {
         var diskIsStalled = false
         /// Detects a stalled disk, as the real driver does.
         var writes = DiskStallDetector(stallTimeout: RaftTiming.lan.diskStallTimeout)
-        var successorDisks = SuccessorDiskProbe(.lan)
 
         mutating func checkDisk(at now: Instant) {
             _ = writes.detectStall(at: now)
             core.setStorageStalled(writes.isStalled)
-            if successorDisks.update(&core, at: now) { try? core.transferLeadership(to: nil, at: now) }
         }
         var isStopped = false
         var applied: [LogEntry] = []
@@ -225,6 +223,9 @@ struct CoreCluster {
         nodes[id]!.servedReads += ready.servedReads
         nodes[id]!.failedReads += ready.failedReads
         nodes[id]!.failedProposals += ready.failedProposals
+        if let successor = ready.abdication?.successor {
+            try? nodes[id]!.core.transferLeadership(to: successor, at: now)
+        }
         if let term = ready.surrenderedLease { nodes[id]!.core.didWithdrawLease(term, at: now) }
     }
 }

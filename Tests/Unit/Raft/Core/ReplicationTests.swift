@@ -157,7 +157,7 @@ import Testing
         cluster.elect(1)
         cluster.nodes[NodeID(1)]!.diskIsStalled = true
         cluster.propose(at: 1)
-        cluster.run(.milliseconds(1100))
+        cluster.run(.milliseconds(1600))
         let next = try #require(cluster.leader)
         #expect(next != NodeID(1) && cluster[1].role == .follower)
         let term = cluster[next.number].term

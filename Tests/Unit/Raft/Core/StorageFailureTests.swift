@@ -70,6 +70,12 @@ struct StorageFailureTests {
         #expect(cluster.hasApplied(accepted, at: 3) && keepsLease)
     }
 
+    @Test mutating func aChangeDoesNotNeedTheLeadersDisk() {
+        cluster[1].handleStorageFailure()
+        let accepted = cluster.propose(at: 2)
+        #expect(cluster.hasApplied(accepted, at: 2))
+    }
+
     @Test mutating func theLeaderHandsOverOnceTheOthersCanElectOne() throws {
         fail([1, 3])
         try cluster[1].transferLeadership(to: NodeID(2), at: cluster.now)

@@ -265,7 +265,7 @@ final class GatewayRaftApplication: RaftApplication {
             credentialRefusal.isActive || staleness.isStale || isStale && turn.isDiskSlow && servedElsewhere > .zero
         let wasLagging = lagBehindCommit.isStale
         // A diverged log has a problem of its own, and the disk is not to blame.
-        let due: LogIndex = turn.raft.divergedThrough == nil ? committed : .zero
+        let due: LogIndex = turn.raft.standing.divergedThrough == nil ? committed : .zero
         lagBehindCommit.update(served: servedHere, committed: due, at: turn.now)
         if lagBehindCommit.isStale != wasLagging { reportLag() }
     }

@@ -77,8 +77,9 @@ extension RaftNodeOptions {
         adaptsLease = configuration.adaptsLease
         previousLeaseWaitTime =
             LastTimingFile(dataDirectory: dataDirectory).load().map { RaftTiming($0).leaseWaitTime } ?? .zero
-        if RollbackFile(dataDirectory: dataDirectory).load() != nil { votePolicy = .only(for: []) }
-        divergedThrough = DivergenceFile(dataDirectory: dataDirectory).end
+        standing = DataStanding.Record(
+            newerPeers: RollbackFile(dataDirectory: dataDirectory).load()?.newerPeers,
+            divergedThrough: DivergenceFile(dataDirectory: dataDirectory).end)
     }
 }
 

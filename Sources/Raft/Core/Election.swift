@@ -24,38 +24,16 @@ struct ElectionCampaign: Hashable, Sendable {
     var newestLeaderTerm: Term? = .zero
 }
 
-/// A node whose data was rolled back may lack entries that it has acknowledged, so its vote does not show that the
-/// candidate has every committed entry.
-package enum VotePolicy: Hashable, Sendable {
-    case unrestricted
-    /// The node does not campaign, and votes only for the peers that are known to have newer data.
-    case only(for: Set<NodeID>)
-
-    func allows(_ candidate: NodeID) -> Bool {
-        switch self {
-        case .unrestricted: true
-        case .only(let candidates): candidates.contains(candidate)
-        }
-    }
-
-    func adding(newerPeers: [NodeID]) -> VotePolicy {
-        switch self {
-        case .unrestricted: newerPeers.isEmpty ? self : .only(for: Set(newerPeers))
-        case .only(let candidates): .only(for: candidates.union(newerPeers))
-        }
-    }
-}
-
 /// Leader election (Raft paper section 5.2) with pre-vote (Raft thesis section 9.6).
 extension Raft {
-    /// Whether this node may start an election. A removed voter may do so until it knows that its removal is committed,
-    /// because the others may need its log to commit that entry (Raft thesis section 4.2.2).
-    var mayCampaign: Bool { log.includesVoter(id: id, since: commit) && votePolicy == .unrestricted }
+    /// A removed voter counts until it knows that its removal is committed, because the others may need its log to commit
+    /// that entry (Raft thesis section 4.2.2).
+    var countsAsVoter: Bool { log.includesVoter(id: id, since: commit) }
 
-    package mutating func setVotePolicy(_ policy: VotePolicy) {
-        votePolicy = policy
-        if !mayCampaign { campaign = nil }
-    }
+    var mayCampaign: Bool { countsAsVoter && !standing.isRolledBack }
+
+    /// A deposed leader asks for pre-votes even if it was rolled back, because continuing its term elects nobody.
+    var runsElections: Bool { mayCampaign || deposedLeadership != nil }
 
     mutating func tickElection() {
         if now >= electionDeadline {
@@ -81,6 +59,7 @@ extension Raft {
             // A deposed leader drops the virtual addresses that it had borrowed, because the next leader assumes that
             // they are free (see `LeaderState.formerLeader`).
             if leadership != nil { borrowed = nil }
+            recordPeerCommits()
             leadership.map { failUnconfirmedReads($0, leader: leader) }
             leadership = nil
             campaign = nil
@@ -143,7 +122,7 @@ extension Raft {
         if deposedLeadership != nil { requestVotes() }
         let granted =
             request.term >= term && request.last >= log.last && !mayHaveLiveLeader(given: request)
-            && votePolicy.allows(sender) && !awaitsSuccessor(otherThan: sender) && storage == .sound
+            && standing.mayVote(for: sender) && !awaitsSuccessor(otherThan: sender) && storage == .sound
         let isContested = contests(request, from: sender)
         let reply = VoteReply(
             term: term, attempt: request.attempt, granted: granted && !isContested, contact: contactAge)
@@ -152,7 +131,8 @@ extension Raft {
     }
 
     mutating func handleVoteRequest(_ request: VoteRequest, from sender: NodeID) {
-        guard request.term >= term, !mayHaveLiveLeader(given: request), votePolicy.allows(sender), storage != .failed
+        guard request.term >= term, !mayHaveLiveLeader(given: request), standing.mayVote(for: sender),
+            storage != .failed
         else {
             return rejectVote(request, from: sender)
         }
@@ -217,7 +197,7 @@ extension Raft {
     private mutating func countVotes() {
         guard let campaign, membership.hasMajority(where: campaign.granted.contains) else { return }
         switch campaign.kind {
-        case .preVote: if storage == .sound { startCampaign() } else { self.campaign = nil }
+        case .preVote: if storage == .sound, mayCampaign { startCampaign() } else { self.campaign = nil }
         case .vote:
             // Unless its own vote is durable, this node could crash and win the same term a second time.
             guard campaign.granted.contains(id) else { return }

@@ -40,11 +40,8 @@ package struct Raft: Hashable, Sendable {
     /// The known leader of the current term. It is this node's ID if and only if `leadership` is set.
     var leader: NodeID?
     var following: FollowerState
-    /// Set if this node and a leader have committed different entries at or before this index. The node then keeps its
-    /// data, and accepts neither entries nor snapshots.
-    package var divergedThrough: LogIndex?
-    /// The peers that have committed other entries than this node, at or before these indexes.
-    var conflicts: [NodeID: LogIndex] = [:]
+    /// Assign the stored state before the first event.
+    package var standing: DataStanding = DataStanding()
     /// The election in progress. It is never set together with `leadership`. A candidate or leader has always voted for
     /// itself.
     var campaign: ElectionCampaign?
@@ -64,7 +61,6 @@ package struct Raft: Hashable, Sendable {
     var answersByDatagramUntil: Instant = .zero
     /// Set while this node may be holding virtual addresses without a quorum.
     var loneHold: LoneHoldState?
-    var votePolicy = VotePolicy.unrestricted
     /// The nodes that should become leader only if no other voter can.
     var deprioritized: Set<NodeID> = []
     /// The newest term in which this node was leader or heard from one since it started.
@@ -159,7 +155,7 @@ package struct Raft: Hashable, Sendable {
             let deadline = leadership.nextDeadline(now: now, commit: commit, last: log.last.index)
             return leadership.peers.isEmpty && !hostNeedsLease ? deadline : min(deadline, leadership.heartbeatDue)
         }
-        guard mayCampaign else { return leader == nil ? .distantFuture : electionDeadline }
+        guard runsElections else { return leader == nil ? .distantFuture : electionDeadline }
         return min(electionDeadline, campaign?.retryAt ?? .distantFuture)
     }
 
@@ -198,7 +194,7 @@ package struct Raft: Hashable, Sendable {
         expireLoans()
         if leadership != nil {
             tickLeader()
-        } else if mayCampaign {
+        } else if runsElections {
             tickElection()
         } else if now >= electionDeadline {
             // A learner never campaigns, but must not count on a quorum that it no longer hears of.
@@ -233,6 +229,7 @@ package struct Raft: Hashable, Sendable {
         } else {
             acknowledgeAppends()
         }
+        checkCatchUpRead()
         output.write = nextWrite()
         let through = min(commit, LogIndex(applying.number + UInt64(limits.maxCommittedPerReady)))
         output.committed = Array(log.entries(applying.next, through: through))

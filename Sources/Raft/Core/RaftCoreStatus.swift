@@ -43,8 +43,7 @@ package struct RaftCoreStatus: Sendable {
     /// The commit index that is durable on the local disk.
     package var recordedCommit: LogIndex
     package var storage: StorageState
-    /// Set while the log is known to differ from the leader's, at or before this index.
-    package var divergedThrough: LogIndex?
+    package var standing: DataStanding.Record
     /// The commit index that this node's disk may keep it from reaching, or zero.
     package var commitAwaitingStorage: LogIndex
     /// The commit index in the first message that this process got from a leader.
@@ -249,7 +248,7 @@ extension Raft {
             id: id, role: role, term: term, leader: leader, leaderContact: (contact.leader, contact.at),
             commit: commit, applied: applied, last: log.last,
             durable: writes.durable, snapshot: snapshotIndex, recordedCommit: recordedCommit, storage: storage,
-            divergedThrough: divergedThrough,
+            standing: standing.record,
             commitAwaitingStorage: commitAwaitingStorage, firstLeaderCommit: firstLeaderCommit,
             isReplaying: isReplaying,
             membership: membership,

@@ -21,6 +21,7 @@ package struct RaftReady: Hashable, Sendable {
     package var surrenderedLease: Term?
     /// Set once this leader should leave, and a successor could be elected. Call `Raft.transferLeadership`.
     package var abdication: Abdication?
+    package var standingEvents: [DataStanding.Event] = []
 
     package init() {}
 

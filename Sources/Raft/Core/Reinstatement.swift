@@ -12,7 +12,7 @@ extension Raft {
         let shouldReturn =
             !hasWritableMajority || adaptsLease && leadership.handover == nil && leadership.mayBeReinstated
         becomeFollower(in: term, of: nil)
-        guard shouldReturn, mayCampaign, loneHold == nil, !leadership.leaseSurrendered else { return }
+        guard shouldReturn, countsAsVoter, loneHold == nil, !leadership.leaseSurrendered else { return }
         leadership.handover = nil
         leadership.unconfirmedReads = []
         deposedLeadership = leadership

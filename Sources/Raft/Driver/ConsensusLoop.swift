@@ -36,9 +36,7 @@ final class ConsensusLoop<Host: RaftApplication> {
     private var proposals: PendingProposals<Host.Outcome>
     private var reads: PendingLinearizableReads
     private var logStalls: LogStallDetector = LogStallDetector()
-    private var logComparison: LogComparison = LogComparison()
-    private var rollbackRecovery: RollbackRecovery = RollbackRecovery()
-    private var hostVotePolicy: VotePolicy
+    private var savedPeerStarts: PeerStartHistoryFile
     private var problemMonitor = ConsensusProblemMonitor()
     /// Becomes false at the first entry that cannot be decoded, after which nothing more is applied.
     private var canApply = true
@@ -89,9 +87,8 @@ final class ConsensusLoop<Host: RaftApplication> {
                 isDurable: storageFailure == nil,
                 writerEndedBy: resources.lockedAt),
             resuming: options.inherited?.resumeState, at: now)
-        hostVotePolicy = options.votePolicy
-        raft.setVotePolicy(options.votePolicy)
-        raft.divergedThrough = options.divergedThrough
+        raft.standing = DataStanding(options.standing, peerStarts: resources.peerStarts)
+        savedPeerStarts = resources.peerStarts
         if raft.isCommitUnknown { host.assumeCommitted(raft.unappliedEntries) }
         do throws(SystemError) {
             let helperEvents = try Mailbox<DiskOrResolverEvent>(capacity: Self.helperEventCapacity)
@@ -109,7 +106,7 @@ final class ConsensusLoop<Host: RaftApplication> {
                     timing: LeaseTiming(options.timing)),
                 certificate: resources.certificate, policy: options.policy, listener: resources.listener,
                 registry: recovered.peers,
-                peerStarts: resources.peerStarts, poller: poller,
+                poller: poller,
                 firstToken: Token.firstOfTransport, resolve: { resolver.resolve($0) })
             heartbeatLoop = try HeartbeatFastPathLoop(raft, transport, poller, latencies) { host.didExtendLease($0) }
             try poller.add(requests.descriptor, .read, token: Token.requests)
@@ -125,7 +122,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         self.latencies = latencies
         proposals = PendingProposals(node: options.id, boot: boot)
         reads = PendingLinearizableReads(boot: boot)
-        transport.introduce = { [unowned heartbeatLoop] in heartbeatLoop.raft.introduction(starts: $0) }
+        transport.delegate = heartbeatLoop
         transport.connect(to: options.peers)
     }
 
@@ -181,7 +178,6 @@ final class ConsensusLoop<Host: RaftApplication> {
         if !hasOnlyPeerMessages || !skipHostTurn() { runHostTurn() }
         transport.serveUnauthenticated(events, at: .now())
         hasPendingWork = hasPendingWork || transport.hasEvents
-        transport.lastLogIndex = raft.last.index
         heartbeatLoop.endTurn(at: now, next: min(transport.nextDeadline, nextTimer))
     }
 
@@ -231,7 +227,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         if let lease = raft.status.lease { host.didSurrender(lease: lease.term) }
         proposals.failAll(.stopping)
         reads.failAll(.stopping)
-        submit(.peerStarts(transport.peerStarts))
+        submit(.peerStarts(raft.standing.peerStarts))
         storage.stop()
         resolver.stop()
     }
@@ -279,8 +275,6 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .connect(let peers, let removed):
             transport.connect(to: peers, removed: removed)
             raft.forgetTimings(of: removed)
-        case .setVotePolicy(let policy): hostVotePolicy = policy
-        case .readmitPeers: transport.links.keys.forEach(transport.readmit)
         case .secure(let update): transport.apply(update, at: now)
         case .didWithdrawLease(let term): raft.didWithdrawLease(term, at: now)
         case .leaderReleased(let node, let term, let processGone):
@@ -317,13 +311,12 @@ final class ConsensusLoop<Host: RaftApplication> {
             storage.handle(completion, &raft, at: now)
             guard case .recovered(.success) = completion else { return }
             submit(.peers(transport.registry))
-            submit(.peerStarts(transport.peerStarts))
+            submit(.peerStarts(raft.standing.peerStarts))
         }
     }
 
     private func handleTransportEvents() {
-        // An election could be over before the application has heard of a verdict on this node.
-        raft.setVotePolicy(hostVotePolicy.adding(newerPeers: transport.rollbackReporters))
+        raft.setRefusingPeers(transport.rollbackReporters)
         let events = transport.drainEvents()
         if events.isEmpty { return }
         now = Instant.now()
@@ -342,13 +335,10 @@ final class ConsensusLoop<Host: RaftApplication> {
             case .info(let info, let sender): host.didReceive(info: info, from: sender, at: now)
             case .introduction(let message, let peer):
                 raft.handleIntroduction(message, of: peer, at: now)
-                logComparison.recordConnection(raft)
-            case .rolledBack(let peer, let logEnd) where RollbackRecovery.learnerMayAccept(logEnd, raft):
-                transport.readmit(peer)
-            case .rolledBack(let peer, let logEnd):
-                readmit(rollbackRecovery.recordRefusal(of: peer, logEnd: logEnd, &raft, at: now))
+                savePeerStartsIfChanged()
+            case .inboundConnectionLost: savePeerStartsIfChanged()
             case .logComparison(let message, let sender):
-                if let reply = logComparison.handle(message, from: sender, &raft) {
+                if let reply = raft.handle(message, from: sender) {
                     transport.send(peerMessage: reply.encoded(), to: sender)
                 }
             case .peerMessage(let payload, let sender): host.didReceive(peerMessage: payload, from: sender)
@@ -356,17 +346,15 @@ final class ConsensusLoop<Host: RaftApplication> {
             case .processGone(let node): raft.handleProcessDeath(node, at: now)
             case .removed: fail(.removed)
             case .registryChanged(let registry): submit(.peers(registry))
-            case .peerStartsChanged(let peerStarts): submit(.peerStarts(peerStarts))
             }
         }
     }
 
-    private func readmit(_ voters: [NodeID]) {
-        if voters.isEmpty { return }
-        Log.warning(
-            "raft: all other voters were rolled back to older copies, so the cluster continues from this node's data; "
-                + "repeat any change that it has missed")
-        voters.forEach(transport.readmit)
+    /// The peers' commits change all the time, but matter only once a peer may have stopped.
+    private func savePeerStartsIfChanged() {
+        guard raft.standing.peerStarts != savedPeerStarts else { return }
+        savedPeerStarts = raft.standing.peerStarts
+        submit(.peerStarts(savedPeerStarts))
     }
 
     /// Runs everything that is due: the core's timers, retries and the comparison of logs.
@@ -376,7 +364,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         if raft.nextDeadline <= now { raft.tick(at: now) }
         for due in proposals.takeDue(at: now) { raft.propose(due.id, due.command, at: now) }
         for id in reads.takeDue(at: now, retryAt: readRetryAt) { raft.read(id, at: now) }
-        if let (query, leader) = logComparison.takeQuery(&raft, at: now) {
+        if let (query, leader) = raft.reviewStanding(at: now) {
             transport.send(peerMessage: query.encoded(), to: leader)
         }
     }
@@ -415,6 +403,18 @@ final class ConsensusLoop<Host: RaftApplication> {
         }
         for proposal in ready.failedProposals { failProposal(proposal.id, proposal.reason) }
         if let abdication = ready.abdication, !isSuspending { abdicate(abdication) }
+        for event in ready.standingEvents { handle(event) }
+    }
+
+    private func handle(_ event: DataStanding.Event) {
+        switch event {
+        case .readmitted(let peer): transport.forgetRollback(of: peer)
+        case .restoresAllVoters:
+            Log.warning(
+                "raft: all other voters were rolled back to older copies, so the cluster continues from this node's "
+                    + "data; repeat any change that it has missed")
+        case .caughtUp: Log.info("members: this node has all committed changes again")
+        }
     }
 
     private func abdicate(_ abdication: Abdication) {
@@ -539,7 +539,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         problemMonitor.check(
             status, peers, implausibleTerms: raft.implausibleTerms, hasDiverged: raft.hasDivergedFromLeader,
             storage: storageProblems.all(bufferedBytes: raft.bufferedBytes, at: now), at: now)
-        for peer in status.peers { transport.recordCommit(peer.id, through: min(peer.matched, status.commit)) }
+        raft.recordPeerCommits()
         guard !isSuspending, !hasFailed else { return }
         // Persist the commit index periodically, so that changes that take effect without waiting for that write, such
         // as key-value writes, are also replayed after a restart.

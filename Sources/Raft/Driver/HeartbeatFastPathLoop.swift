@@ -134,3 +134,13 @@ final class HeartbeatFastPathLoop {
         return hostScheduler.canSkipTurn(heartbeatState.lease, transport.connectionChanges, at: now)
     }
 }
+
+extension HeartbeatFastPathLoop: PeerAdmissionDelegate {
+    func introduction(starts: NodeStartHistory) -> NodeStartHistoryMessage { raft.introduction(starts: starts) }
+
+    func knownStart(of peer: NodeID) -> NodeStartHistory.Start? { raft.standing.peerStarts.nodes[peer]?.start }
+
+    func admits(_ peer: NodeID, incarnation: UInt64, _ introduction: NodeStartHistoryMessage, at now: Instant) -> Bool {
+        raft.admits(peer, incarnation: incarnation, introduction, at: now)
+    }
+}

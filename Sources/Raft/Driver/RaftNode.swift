@@ -22,8 +22,6 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         case peerMessage([UInt8], NodeID, requiresTLS: Bool, series: UInt64?)
         case connect([PeerAddress], removed: Set<NodeID>)
         case secure(PeerSecurityUpdate)
-        case setVotePolicy(VotePolicy)
-        case readmitPeers
         case didWithdrawLease(Term)
         case leaderReleased(NodeID, Term, processGone: Bool)
         case handleBorrowerDeath(NodeID, boot: UInt64)
@@ -148,12 +146,6 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         post(.connect(peers, removed: removed))
     }
 
-    /// Returns false if the request could not be queued.
-    package func setVotePolicy(_ policy: VotePolicy) -> Bool { post(.setVotePolicy(policy)) }
-
-    /// Accepts the peers that are refused as rolled back. Returns false if the request could not be queued.
-    package func readmitPeers() -> Bool { post(.readmitPeers) }
-
     /// Replaces the node's certificate and its policy for peers. Open connections that the policy does not allow are
     /// replaced one at a time. Returns false if the request could not be queued.
     package func secure(with files: NodeCertificateFiles, _ policy: PeerPolicy) throws(TLSError) -> Bool {
@@ -266,8 +258,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
             case .read(_, let completion): completion(.failure(.stopping))
             case .transfer(_, let completion): completion(.notLeader(leader: nil))
             case .change(_, let completion): completion(.notLeader(leader: nil))
-            case .perform, .inspect, .publish, .peerMessage, .connect, .secure, .setVotePolicy, .didWithdrawLease,
-                .readmitPeers,
+            case .perform, .inspect, .publish, .peerMessage, .connect, .secure, .didWithdrawLease,
                 .leaderReleased,
                 .handleBorrowerDeath,
                 .resign, .makeWay,

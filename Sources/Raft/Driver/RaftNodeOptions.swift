@@ -22,9 +22,8 @@ package struct RaftNodeOptions: Sendable {
     /// See `RaftSettings.previousLeaseWaitTime`.
     package var previousLeaseWaitTime = Nanoseconds.zero
     package var adaptsLease: Bool = true
-    package var votePolicy = VotePolicy.unrestricted
-    /// The `RaftCoreStatus.divergedThrough` of the previous process.
-    package var divergedThrough: LogIndex?
+    /// The `RaftCoreStatus.standing` of the previous process.
+    package var standing: DataStanding.Record = DataStanding.Record()
     package var limits = RaftLimits()
     package var snapshot = SnapshotPolicy()
     /// The state inherited from the process that this one replaces, or nil for a normal start.

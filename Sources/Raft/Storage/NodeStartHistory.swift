@@ -23,7 +23,7 @@ package struct NodeStartHistory: Equatable, Sendable {
 
     /// The sequence number and random mark by which peers remember one process start of a node, in order to detect a
     /// rolled-back data directory.
-    package struct Start: Equatable, Sendable {
+    package struct Start: Hashable, Sendable {
         package var number: UInt64
         package var mark: UInt64
 

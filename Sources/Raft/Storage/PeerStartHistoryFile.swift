@@ -2,8 +2,8 @@ import Posix
 
 /// The file `peer-starts`, which records the latest known process start and committed index of each peer. It is used to
 /// detect a peer whose data directory was rolled back to an older copy.
-package struct PeerStartHistoryFile: Equatable, Sendable {
-    package struct Record: Equatable, Sendable {
+package struct PeerStartHistoryFile: Hashable, Sendable {
+    package struct Record: Hashable, Sendable {
         /// The random ID that the peer's data directory got when it was created.
         package var incarnation: UInt64
         package var start: NodeStartHistory.Start
@@ -18,33 +18,21 @@ package struct PeerStartHistoryFile: Equatable, Sendable {
 
     package init() {}
 
-    package enum CheckResult: Equatable, Sendable {
-        case known
-        /// The peer reported a process start that was not known yet. It has been recorded, so the registry must be
-        /// saved.
-        case updated
-        case rolledBack
-    }
-
-    package mutating func register(_ node: NodeID, incarnation: UInt64, _ message: NodeStartHistoryMessage)
-        -> CheckResult
-    {
-        guard let newest = message.history.newest else { return .known }
+    /// Records the peer's newest start. Returns false instead if its data directory was rolled back.
+    package mutating func register(_ node: NodeID, incarnation: UInt64, _ message: NodeStartHistoryMessage) -> Bool {
+        guard let newest = message.history.newest else { return true }
         guard let record = nodes[node], record.incarnation == incarnation else {
             nodes[node] = Record(incarnation: incarnation, start: newest, committed: .zero)
-            return .updated
+            return true
         }
-        guard message.history.contains(record.start), message.last >= record.committed else { return .rolledBack }
-        guard record.start != newest else { return .known }
-        nodes[node]!.start = newest
-        return .updated
+        guard message.history.contains(record.start), message.last >= record.committed else { return false }
+        nodes[node]?.start = newest
+        return true
     }
 
-    /// Records that `node` durably stores the committed log up to `index`. Returns true if the registry changed.
-    package mutating func recordCommit(_ node: NodeID, through index: LogIndex) -> Bool {
-        guard let record = nodes[node], record.committed < index else { return false }
-        nodes[node]!.committed = index
-        return true
+    /// Records that `node` durably stores the committed log up to `index`.
+    package mutating func recordCommit(_ node: NodeID, through index: LogIndex) {
+        if let record = nodes[node], record.committed < index { nodes[node]?.committed = index }
     }
 
     /// Makes the next start that `node` reports count as its first.

@@ -22,7 +22,7 @@ extension PeerTransport {
             case .control where message.logEnd == nil: refuseOutdated(peer, link, at: now)
             case .control: admitControlLane(connection, of: peer, link, message, at: now)
             case .bulk where hasAdmittedControlLane(link) && link.inboundControl?.start == message.history.newest:
-                admit(connection, of: peer, link, message, at: now)
+                open(connection, link, at: now)
             case .bulk:
                 connection.phase = .awaitingControlLane(message)
                 connection.deadline = now + Self.handshakeTimeout
@@ -60,41 +60,42 @@ extension PeerTransport {
         _ connection: PeerConnection, of peer: NodeID, _ link: PeerLink, _ message: NodeStartHistoryMessage,
         at now: Instant
     ) {
-        admit(connection, of: peer, link, message, at: now)
-        if connection.isRemoved { return }
+        if isNewProcess(of: peer, message) { link.packetLoss.recordRestart(at: now) }
+        guard delegate?.admits(peer, incarnation: registry.incarnations[peer] ?? 0, message, at: now) != false else {
+            return refuseRolledBack(peer, link, at: now)
+        }
+        open(connection, link, at: now)
+        events.append(.introduction(message, of: peer))
         link.inboundControl = (connection.token, message.history.newest)
         for bulk in connections.values.filter({ $0.purpose == .accepted(peer, .bulk) }) {
             guard !bulk.isRemoved, case .awaitingControlLane(let first) = bulk.phase,
                 first.history.newest == message.history.newest
             else { continue }
-            admit(bulk, of: peer, link, first, at: now)
+            open(bulk, link, at: now)
             watch(bulk, for: .read, at: now)
             // The frames that arrived together with the start history are already in the parser.
             handleReadResult(.open, on: bulk, at: now)
         }
     }
 
-    /// Opens the connection, unless the peer's data directory was rolled back.
-    private func admit(
-        _ connection: PeerConnection, of peer: NodeID, _ link: PeerLink, _ message: NodeStartHistoryMessage,
-        at now: Instant
-    ) {
-        if peerStarts.nodes[peer]?.start != message.history.newest { link.packetLoss.recordRestart(at: now) }
-        switch peerStarts.register(peer, incarnation: registry.incarnations[peer] ?? 0, message) {
-        case .known: break
-        case .updated: events.append(.peerStartsChanged(peerStarts))
-        case .rolledBack:
-            link.inboundRefusal = .rolledBack(peer)
+    /// A process that resumes from a snapshot of its memory could otherwise still use its older connections.
+    private func refuseRolledBack(_ peer: NodeID, _ link: PeerLink, at now: Instant) {
+        link.inboundRefusal = .rolledBack(peer)
+        for connection in connections.values.filter({ $0.hasPeer(peer) && !$0.isDialed }) {
             refuse(connection, .rolledBack(peer), at: now)
-            if let logEnd = message.logEnd { events.append(.rolledBack(peer, logEnd: logEnd)) }
-            return
         }
+    }
+
+    private func open(_ connection: PeerConnection, _ link: PeerLink, at now: Instant) {
         connection.phase = .open
         connection.deadline = nil
         link.recordActivity(at: now)
         closeConnections(replacedBy: connection) { _ in true }
         link.selector.recordInboundConnection(from: connection.address.ip)
-        if connection.lane == .control { events.append(.introduction(message, of: peer)) }
+    }
+
+    private func isNewProcess(of peer: NodeID, _ message: NodeStartHistoryMessage) -> Bool {
+        delegate?.knownStart(of: peer) != message.history.newest
     }
 
     private func isClone(
@@ -105,7 +106,7 @@ extension PeerTransport {
             !$0.isDialed && $0.hasPeer(peer) && $0.address.ip != connection.address.ip
         }
         return link.clones.isClone(
-            from: connection.address.ip, isNewProcess: peerStarts.nodes[peer]?.start != message.history.newest,
+            from: connection.address.ip, isNewProcess: isNewProcess(of: peer, message),
             memberAddress: link.fixedIP, lastActivity: isConnectedElsewhere ? link.packetLoss.lastActivity : nil,
             at: now)
     }

@@ -116,11 +116,10 @@ extension PeerTransport {
         openedCount += 1
         links[peer]!.needsInfo = true
         needsInfo = true
-        var history = NodeStartHistoryMessage(history: local.starts, last: lastLogIndex, timing: local.timing)
-        if lane == .control {
-            (history.summary, history.logEnd) = (.empty, .empty)
-            history = introduce?(local.starts) ?? history
-        }
+        var history = NodeStartHistoryMessage(history: local.starts, last: .zero, timing: local.timing)
+        (history.summary, history.logEnd) = (.empty, .empty)
+        history = delegate?.introduction(starts: local.starts) ?? history
+        if lane == .bulk { (history.summary, history.logEnd, history.lastTerm) = (nil, nil, nil) }
         connection.stopHolding(after: .peerMessage(history.encoded()))
         flush(connection, at: now)
         if connection.isRemoved { return }

@@ -98,11 +98,7 @@ extension PeerTransport {
         case .unidentified:
             recordIfStalled(connection, at: now)
             warnThrottled("unknown \(connection.address.ip)", at: now, "raft: \(connection.address) refused: \(reason)")
-        case .accepted:
-            // Persist how far the peer's log is known to reach, so that a peer that comes back with a rolled-back data
-            // directory is detected.
-            if hasUnsavedPeerStarts { events.append(.peerStartsChanged(peerStarts)) }
-            hasUnsavedPeerStarts = false
+        case .accepted: events.append(.inboundConnectionLost)
         }
     }
 

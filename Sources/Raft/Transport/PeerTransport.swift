@@ -35,8 +35,6 @@ package final class PeerTransport {
         /// A peer's control lane was admitted. This comes before any message of its process.
         case introduction(NodeStartHistoryMessage, of: NodeID)
         case peerMessage([UInt8], from: NodeID)
-        /// The peer was refused, because its data directory was rolled back.
-        case rolledBack(NodeID, logEnd: LogSummary)
         case logComparison(LogComparisonMessage, from: NodeID)
         /// A connection to the Raft port that is meant for the application rather than for consensus, such as a peer
         /// cache fetch (see `NonRaftConnectionPreface`). The receiver owns the descriptor.
@@ -49,9 +47,8 @@ package final class PeerTransport {
         /// The recorded IDs of the cluster or of the peers' data directories have changed, for example on first contact
         /// with a peer, and must be persisted.
         case registryChanged(PeerIncarnationFile)
-        /// The record of the peers' process starts and log lengths, which detects rolled-back data directories, has
-        /// changed and must be persisted.
-        case peerStartsChanged(PeerStartHistoryFile)
+        /// A connection from a peer has ended, perhaps with its process.
+        case inboundConnectionLost
     }
 
     static let controlQueueBytes = 1 << 20
@@ -73,13 +70,8 @@ package final class PeerTransport {
     let listener: FileDescriptor
     let listenerToken: UInt64
     var registry: PeerIncarnationFile
-    package internal(set) var peerStarts: PeerStartHistoryFile
-    var hasUnsavedPeerStarts = false
-    /// The last index of the local log. It is sent on each new outbound connection, so that the peer can detect a
-    /// rolled-back data directory.
-    package var lastLogIndex = LogIndex.zero
-    /// Returns the first message of a new control lane. Without it, this node claims an empty log.
-    var introduce: ((NodeStartHistory) -> NodeStartHistoryMessage)?
+    /// Without a delegate, this node claims an empty log and admits any data.
+    package weak var delegate: (any PeerAdmissionDelegate)?
     var links: [NodeID: PeerLink] = [:]
     /// The total number of outbound connections to peers opened so far, counting both control and bulk connections.
     var openedCount: UInt64 = 0
@@ -123,7 +115,7 @@ package final class PeerTransport {
         local: LocalNode, certificate: NodeCertificate? = nil, policy: PeerPolicy = PeerPolicy(),
         listener: consuming FileDescriptor,
         registry: PeerIncarnationFile,
-        peerStarts: PeerStartHistoryFile = PeerStartHistoryFile(), poller: SharedPoller, firstToken: UInt64,
+        poller: SharedPoller, firstToken: UInt64,
         resolve: @escaping (String) -> Bool
     ) throws(SystemError) {
         self.local = local
@@ -131,7 +123,6 @@ package final class PeerTransport {
         self.policy = policy
         self.listener = listener
         self.registry = registry
-        self.peerStarts = peerStarts
         self.poller = poller
         self.resolve = resolve
         listenerToken = firstToken
@@ -331,17 +322,9 @@ package final class PeerTransport {
         }
     }
 
-    /// Records that the log of `peer` is durable and committed up to `index`, so that a later rollback of its data
-    /// directory is detected. This is persisted when a connection from a peer is lost.
-    package func recordCommit(_ peer: NodeID, through index: LogIndex) {
-        if peerStarts.recordCommit(peer, through: index) { hasUnsavedPeerStarts = true }
-    }
-
-    /// Accepts the next connection of a peer that is refused as rolled back. Other peers are not affected.
-    package func readmit(_ peer: NodeID) {
-        guard isRolledBack(peer) else { return }
-        peerStarts.forget(peer)
-        links[peer]?.inboundRefusal = nil
+    /// Stops reporting that the peer is refused as rolled back, because the delegate will admit its next connection.
+    func forgetRollback(of peer: NodeID) {
+        if isRolledBack(peer) { links[peer]?.inboundRefusal = nil }
     }
 
     private func isRolledBack(_ peer: NodeID) -> Bool { links[peer]?.inboundRefusal?.cause == .rolledBack }

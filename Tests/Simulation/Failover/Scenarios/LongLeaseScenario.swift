@@ -145,7 +145,7 @@ package struct LongLeaseScenario {
     }
 
     private func letLeaderVoteForAbsentee() {
-        leader.perform { [absentee] in $0.core.setVotePolicy(.only(for: [absentee.id])) }
+        leader.perform { [absentee] in $0.core.setRefusingPeers([absentee.id]) }
         network.isolate(supporter)
         expectSuccessor(within: Self.slowFailover)
     }

@@ -21,6 +21,7 @@ struct CoreCluster {
         var servedReads: [ConfirmedLinearizableRead] = []
         var failedReads: [FailedLinearizableRead] = []
         var failedProposals: [FailedProposal] = []
+        var standingEvents: [DataStanding.Event] = []
         var restoredSnapshots: [RaftSnapshot] = []
         /// If false, the node rejects every snapshot that it receives as unreadable.
         var canReadSnapshots = true
@@ -70,13 +71,20 @@ struct CoreCluster {
 
     /// Tells every node what the others store and understand, as new connections do. The `released` ones run 0.4.0.
     mutating func introduceNodes(released: Set<UInt64> = []) {
-        for sender in nodes.keys.sorted() {
-            var message = nodes[sender]!.core.introduction(starts: NodeStartHistory())
-            if released.contains(sender.number) { message.removeWhatReleaseLacks() }
-            for receiver in nodes.keys where receiver != sender {
-                nodes[receiver]!.core.handleIntroduction(message, of: sender, at: now)
+        for sender in nodes.keys.map(\.number) {
+            for receiver in nodes.keys.map(\.number) where receiver != sender {
+                introduce(sender, to: receiver, asReleased: released.contains(sender))
             }
         }
+    }
+
+    mutating func introduce(_ sender: UInt64, to receiver: UInt64, asReleased: Bool = false, comparesLogs: Bool = true)
+    {
+        var message = self[sender].introduction(starts: NodeStartHistory())
+        if asReleased { message.removeWhatReleaseLacks() }
+        if !comparesLogs { (message.summary, message.logEnd, message.lastTerm) = (nil, nil, nil) }
+        guard let received = try? NodeStartHistoryMessage(message.encoded()) else { preconditionFailure("unreadable") }
+        nodes[NodeID(receiver)]!.core.handleIntroduction(received, of: NodeID(sender), at: now)
     }
 
     subscript(_ number: UInt64) -> Raft {
@@ -223,6 +231,7 @@ struct CoreCluster {
         nodes[id]!.servedReads += ready.servedReads
         nodes[id]!.failedReads += ready.failedReads
         nodes[id]!.failedProposals += ready.failedProposals
+        nodes[id]!.standingEvents += ready.standingEvents
         if let successor = ready.abdication?.successor {
             try? nodes[id]!.core.transferLeadership(to: successor, at: now)
         }

@@ -4,7 +4,6 @@ import Testing
 
 /// A copy of a core stands for a snapshot of a running machine.
 @Suite struct LogComparisonTests {
-    private var comparison = LogComparison()
     private var cluster: CoreCluster
 
     init() {
@@ -35,17 +34,21 @@ import Testing
 
     private mutating func reconnect() {
         cluster.shouldHold = { _ in false }
-        comparison.recordConnection(cluster[3])
+        cluster.introduce(1, to: 3, comparesLogs: false)
+    }
+
+    private mutating func review(_ node: UInt64, after delay: Nanoseconds = .zero) -> (LogComparisonMessage, NodeID)? {
+        let now = cluster.now + delay
+        return cluster[node].reviewStanding(at: now)
     }
 
     /// Returns whether node 3 has asked.
     @discardableResult
     private mutating func compare(after delay: Nanoseconds = .zero) throws -> Bool {
-        guard let (query, leader) = comparison.takeQuery(&cluster[3], at: cluster.now + delay) else { return false }
-        var leaders = LogComparison()
+        guard let (query, leader) = review(3, after: delay) else { return false }
         let received = try #require(try LogComparisonMessage(query.encoded()))
-        guard let reply = leaders.handle(received, from: NodeID(3), &cluster[leader.number]) else { return true }
-        _ = comparison.handle(try #require(try LogComparisonMessage(reply.encoded())), from: leader, &cluster[3])
+        guard let reply = cluster[leader.number].handle(received, from: NodeID(3)) else { return true }
+        _ = cluster[3].handle(try #require(try LogComparisonMessage(reply.encoded())), from: leader)
         return true
     }
 
@@ -105,7 +108,7 @@ import Testing
 
     @Test mutating func anUnansweredQueryIsRepeated() throws {
         reconnect()
-        let lost = comparison.takeQuery(&cluster[3], at: cluster.now)
+        let lost = review(3)
         #expect(lost != nil)
         #expect(try !compare())
         #expect(try compare(after: .seconds(1)))
@@ -151,10 +154,7 @@ import Testing
     mutating func nodesWithDifferentHistoriesDoNotElectEachOther(lost: [UInt8], new: [UInt8]) throws {
         revertMajority(lost: lost, new: new)
         for (node, peer) in [(2, 3), (3, 2), (1, 2), (2, 1)] as [(UInt64, UInt64)] {
-            var sent = NodeStartHistoryMessage(history: NodeStartHistory(), last: .zero, timing: LeaseTiming(.lan))
-            sent.summary = cluster[peer].logSummary
-            let summary = try #require(try NodeStartHistoryMessage(sent.encoded())?.summary)
-            cluster[node].compare(summary, of: NodeID(peer))
+            cluster.introduce(peer, to: node)
         }
         cluster.isolate(1)
         cluster.run(.seconds(1))
@@ -164,7 +164,7 @@ import Testing
     }
 
     @Test mutating func aLeaderWithTheSameEntriesIsFollowedAgain() throws {
-        cluster[3].divergedThrough = cluster[3].commit
+        cluster[3].standing = DataStanding(.init(divergedThrough: cluster[3].commit))
         try compare()
         let id = cluster.propose(at: 1)
         #expect(cluster.hasApplied(id, at: 3) && !cluster[3].hasDivergedFromLeader)
@@ -201,16 +201,16 @@ import Testing
 
     @Test mutating func aRestartedNodeComparesTheSameEntries() throws {
         try aRevertIsNoticedAfterTheFollowerHasCaughtUp()
-        comparison = LogComparison()
+        cluster[3].standing = DataStanding(cluster[3].standing.record)
         #expect(try compare())
         #expect(cluster[3].hasDivergedFromLeader)
     }
 
     @Test mutating func aClusterOfOneForgetsTheDifference() {
         cluster = CoreCluster([NodeID(1)])
-        cluster[1].divergedThrough = LogIndex(1)
+        cluster[1].standing = DataStanding(.init(divergedThrough: LogIndex(1)))
         cluster.elect(1)
-        _ = comparison.takeQuery(&cluster[1], at: cluster.now)
+        _ = review(1)
         #expect(cluster[1].divergedThrough == nil)
     }
 }

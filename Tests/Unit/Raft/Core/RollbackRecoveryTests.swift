@@ -6,7 +6,6 @@ import Testing
 struct RollbackRecoveryTests {
     private static let others = [NodeID(2), NodeID(3)]
 
-    private var recovery = RollbackRecovery()
     private var cluster: CoreCluster
 
     init() {
@@ -14,6 +13,23 @@ struct RollbackRecoveryTests {
         limits.retainedEntries = 0
         cluster = CoreCluster(limits: limits)
         cluster.elect(1)
+        for (peer, node) in [(2, 1), (3, 1), (2, 3)] as [(UInt64, UInt64)] {
+            _ = admits(peer, at: node, marks: [1, 2])
+        }
+    }
+
+    /// The node knows the peer's second start, so by default the peer looks rolled back.
+    private mutating func admits(
+        _ peer: UInt64, at node: UInt64, marks: [UInt64] = [1, 3], as core: Raft? = nil,
+        after delay: Nanoseconds = .zero
+    ) -> Bool {
+        let message = (core ?? cluster[peer]).introduction(starts: NodeStartHistory(marks: marks))
+        let now = cluster.now + delay
+        return cluster[node].admits(NodeID(peer), incarnation: peer, message, at: now)
+    }
+
+    private mutating func takeReadmitted(by node: UInt64) -> [NodeID] {
+        cluster[node].ready().standingEvents.compactMap { if case .readmitted(let peer) = $0 { peer } else { nil } }
     }
 
     private mutating func compactIntactLog() {
@@ -34,12 +50,25 @@ struct RollbackRecoveryTests {
 
     /// Returns the voters that node 1 accepts again after refusing `peers` in this order.
     private mutating func refuse(_ peers: [UInt64], after delay: Nanoseconds = .zero) -> [NodeID] {
-        var accepted: [NodeID] = []
         for peer in peers {
-            let (logEnd, now) = (cluster[peer].logEndSummary, cluster.now + delay)
-            accepted += recovery.recordRefusal(of: NodeID(peer), logEnd: logEnd, &cluster[1], at: now)
+            let isAdmitted = admits(peer, at: 1, after: delay)
+            #expect(!isAdmitted)
         }
-        return accepted
+        return takeReadmitted(by: 1)
+    }
+
+    @Test mutating func aLeaderRefusesACopyThatLacksItsNewestCommit() {
+        let copy = cluster[2]
+        cluster.propose(at: 1)
+        let verdicts = [admits(2, at: 1, marks: [1, 2, 3], as: copy), admits(2, at: 1, marks: [1, 2, 3])]
+        #expect(verdicts == [false, true])
+    }
+
+    @Test mutating func aFormerLeaderRefusesACopyThatLacksItsNewestCommit() throws {
+        revertFollowers()
+        try deposeLeader()
+        let isAdmitted = admits(2, at: 1, marks: [1, 2, 3])
+        #expect(!isAdmitted)
     }
 
     @Test mutating func theOnlyIntactVoterRestoresTheOthersInANewTerm() throws {
@@ -48,7 +77,7 @@ struct RollbackRecoveryTests {
         try deposeLeader()
         #expect(refuse([2, 3, 2]) == [])
         #expect(refuse([3]) == Self.others)
-        for peer: UInt64 in [2, 3] { cluster[peer].setVotePolicy(.only(for: [NodeID(1)])) }
+        for peer: UInt64 in [2, 3] { cluster[peer].setRefusingPeers([NodeID(1)]) }
         cluster.shouldHold = { _ in false }
         cluster.run(.seconds(5))
         #expect(cluster.leader == NodeID(1) && cluster[1].term > term)
@@ -58,16 +87,21 @@ struct RollbackRecoveryTests {
     @Test mutating func aLearnerAcceptsAVoterThatHasCaughtUpWithTheLeader() throws {
         try cluster[1].changeMembership(.demote(NodeID(3)), at: cluster.now)
         cluster.settle()
-        let outdated = cluster[2].logEndSummary
+        let outdated = cluster[2]
         cluster.propose([1], at: 1)
         cluster.run(.milliseconds(200))
-        let current = cluster[2].logEndSummary
-        #expect(!RollbackRecovery.learnerMayAccept(outdated, cluster[3]))
-        #expect(RollbackRecovery.learnerMayAccept(current, cluster[3]))
-        #expect(!RollbackRecovery.learnerMayAccept(current, cluster[1]), "a voter's verdict stands")
+        func readmits(_ core: Raft, at node: UInt64) -> Bool {
+            _ = admits(2, at: node, as: core)
+            return takeReadmitted(by: node) == [NodeID(2)]
+        }
+        #expect(!readmits(outdated, at: 3))
+        #expect(!readmits(cluster[2], at: 1), "a voter's verdict stands")
+        let learner = cluster[3]
+        #expect(readmits(cluster[2], at: 3))
+        cluster[3] = learner
         cluster.isolate(3)
         cluster.run(.seconds(5))
-        #expect(!RollbackRecovery.learnerMayAccept(current, cluster[3]), "an absent voter may have more")
+        #expect(!readmits(cluster[2], at: 3), "an absent voter may have more")
     }
 
     @Test mutating func anAbsentVoterMayHaveNewerData() throws {
@@ -85,7 +119,7 @@ struct RollbackRecoveryTests {
     @Test mutating func aNodeThatWasRolledBackItselfAcceptsNobody() throws {
         revertFollowers()
         try deposeLeader()
-        cluster[1].setVotePolicy(.only(for: [NodeID(4)]))
+        cluster[1].setRefusingPeers([NodeID(4)])
         #expect(refuse([2, 3, 2, 3]) == [])
     }
 

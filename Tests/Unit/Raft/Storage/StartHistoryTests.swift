@@ -55,25 +55,19 @@ import Testing
         var storage = try NodeStorage.open("/data", disk: disk, owner: owner, into: &recovered)
         #expect(try PeerStartHistoryFile.load(from: "/data", disk) == PeerStartHistoryFile())
         var peerStarts = PeerStartHistoryFile()
-        let message = NodeStartHistoryMessage(
-            history: NodeStartHistory(marks: [3, 4]), last: LogIndex(9), timing: LeaseTiming(.lan))
-        #expect(peerStarts.register(NodeID(2), incarnation: 8, message) == .updated)
-        #expect(peerStarts.register(NodeID(2), incarnation: 8, message) == .known)
-        let didChange = peerStarts.recordCommit(NodeID(2), through: LogIndex(9))
-        #expect(didChange)
+        func admits(incarnation: UInt64 = 8, marks: [UInt64] = [3, 4], last: UInt64 = 9) -> Bool {
+            let message = NodeStartHistoryMessage(
+                history: NodeStartHistory(marks: marks), last: LogIndex(last), timing: LeaseTiming(.lan))
+            return peerStarts.register(NodeID(2), incarnation: incarnation, message)
+        }
+        #expect(admits() && admits())
+        peerStarts.recordCommit(NodeID(2), through: LogIndex(9))
         try storage.save(peerStarts)
         #expect(try PeerStartHistoryFile.load(from: "/data", disk) == peerStarts)
-        #expect(
-            peerStarts.register(
-                NodeID(2), incarnation: 8,
-                NodeStartHistoryMessage(history: message.history, last: LogIndex(8), timing: LeaseTiming(.lan)))
-                == .rolledBack)
+        #expect(!admits(last: 8) && !admits(marks: [3, 5]))
+        #expect(admits(marks: [3, 4, 5]) && peerStarts.nodes[NodeID(2)]?.start == .init(number: 3, mark: 5))
         // A different incarnation of the data directory is not a rollback. `PeerIncarnationFile` detects that case.
-        #expect(
-            peerStarts.register(
-                NodeID(2), incarnation: 9,
-                NodeStartHistoryMessage(history: NodeStartHistory(marks: [1]), last: .zero, timing: LeaseTiming(.lan)))
-                == .updated)
+        #expect(admits(incarnation: 9, marks: [1], last: 0))
     }
 
     @Test func peerRegistrySaveIsDeferredWhileTheDiskIsFull() throws {

@@ -21,7 +21,6 @@ struct PeerTransportTests {
             registry: PeerIncarnationFile = PeerIncarnationFile(),
             certificate: NodeCertificate? = nil, policy: PeerPolicy = PeerPolicy(),
             starts: NodeStartHistory = NodeStartHistory(),
-            peerStarts: PeerStartHistoryFile = PeerStartHistoryFile(),
             at address: SocketAddress = freeAddress()
         ) throws {
             self.id = NodeID(id)
@@ -33,7 +32,7 @@ struct PeerTransportTests {
                     cluster: ClusterNameAndIncarnation(cluster), id: NodeID(id), incarnation: incarnation ?? id,
                     starts: starts, timing: LeaseTiming(.lan)),
                 certificate: certificate, policy: policy, listener: listener,
-                registry: registry, peerStarts: peerStarts, poller: poller, firstToken: 1, resolve: { _ in true })
+                registry: registry, poller: poller, firstToken: 1, resolve: { _ in true })
         }
 
         func turn(at now: Instant = .now()) throws {

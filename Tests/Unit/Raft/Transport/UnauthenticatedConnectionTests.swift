@@ -92,37 +92,30 @@ struct UnauthenticatedConnectionTests {
         return false
     }
 
-    private func makePeerStarts(of history: NodeStartHistory, holding index: UInt64 = 0) -> PeerStartHistoryFile {
-        var peerStarts = PeerStartHistoryFile()
-        _ = peerStarts.register(
-            NodeID(2), incarnation: 2,
-            NodeStartHistoryMessage(history: history, last: LogIndex(index), timing: LeaseTiming(.lan)))
-        _ = peerStarts.recordCommit(NodeID(2), through: LogIndex(index))
-        return peerStarts
+    private final class Core: PeerAdmissionDelegate {
+        var raft = CoreCluster()[1]
+
+        func introduction(starts: NodeStartHistory) -> NodeStartHistoryMessage { raft.introduction(starts: starts) }
+
+        func knownStart(of peer: NodeID) -> NodeStartHistory.Start? { raft.standing.peerStarts.nodes[peer]?.start }
+
+        func admits(_ peer: NodeID, incarnation: UInt64, _ message: NodeStartHistoryMessage, at now: Instant) -> Bool {
+            raft.admits(peer, incarnation: incarnation, message, at: now)
+        }
     }
 
     @Test func peerWithRolledBackDataIsRefused() throws {
-        let registry = PeerIncarnationFile([NodeID(2): 2])
-        let knownStarts = makePeerStarts(of: NodeStartHistory(marks: [1, 2]))
-        let older = try TransportNode(1, registry: registry, peerStarts: knownStarts)
-        #expect(try !connects(older, TransportNode(2, starts: NodeStartHistory(marks: [1, 7]))))
-        #expect(older.transport.peers(at: .now())[0].refusal?.text.contains("rolled back to an older copy") == true)
-        let same = try TransportNode(1, registry: registry, peerStarts: knownStarts)
-        #expect(try connects(same, TransportNode(2, starts: NodeStartHistory(marks: [1, 2, 3]))))
-        #expect(same.transport.peerStarts.nodes[NodeID(2)]?.start == .init(number: 3, mark: 3))
-        #expect(same.transport.peers(at: .now())[0].refusal == nil)
-    }
-
-    @Test func staleCopyOfARunningNodeIsDetectedByItsLog() throws {
-        let registry = PeerIncarnationFile([NodeID(2): 2])
-        let one = try TransportNode(
-            1, registry: registry, peerStarts: makePeerStarts(of: NodeStartHistory(marks: [1]), holding: 50))
-        let copy = try TransportNode(2, starts: NodeStartHistory(marks: [1, 2]))
-        copy.transport.lastLogIndex = LogIndex(49)
-        #expect(try !connects(one, copy))
-        let intact = try TransportNode(2, starts: NodeStartHistory(marks: [1, 2]))
-        intact.transport.lastLogIndex = LogIndex(50)
-        #expect(try connects(one, intact))
+        let core = Core()
+        func connect(marks: [UInt64]) throws -> (isConnected: Bool, refusal: PeerRefusal?) {
+            let one = try TransportNode(1, registry: PeerIncarnationFile([NodeID(2): 2]))
+            one.transport.delegate = core
+            let isConnected = try connects(one, TransportNode(2, starts: NodeStartHistory(marks: marks)))
+            return (isConnected, one.transport.peers(at: .now())[0].refusal)
+        }
+        #expect(try connect(marks: [1, 2]) == (true, nil))
+        #expect(try connect(marks: [1, 7]) == (false, .rolledBack(NodeID(2))))
+        #expect(try connect(marks: [1, 2, 3]) == (true, nil))
+        #expect(core.knownStart(of: NodeID(2)) == .init(number: 3, mark: 3))
     }
 
     // MARK: Name resolution

@@ -15,5 +15,6 @@ extension Raft {
         setTiming(message.timing, of: peer, at: now)
         acceptsLeaseSteps[peer] = message.acceptsLeaseSteps
         if let summary = message.summary { compare(summary, of: peer) }
+        scheduleComparison(by: .zero)
     }
 }

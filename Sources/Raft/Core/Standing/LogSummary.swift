@@ -12,22 +12,22 @@ package struct LogSummary: Equatable, Sendable {
 /// Nodes with different histories must not elect each other, or the winner would append its entries to the other's log.
 /// Only the node that has committed more can tell, which suffices because it also ignores the other's votes.
 extension Raft {
-    package var logSummary: LogSummary {
+    var logSummary: LogSummary {
         let range: LogRange = log.checksumRange(through: commit)
         return LogSummary(range, checksum: log.checksum(of: range))
     }
 
     /// The range is short, so that a node that has compacted more of its log can still compare it.
-    package var logEndSummary: LogSummary {
+    var logEndSummary: LogSummary {
         var range: LogRange = log.checksumRange(through: last.index)
         range.previous = max(range.previous, LogIndex(max(last.index.number, 8) - 8))
         return LogSummary(range, checksum: log.checksum(of: range))
     }
 
-    package mutating func compare(_ summary: LogSummary, of peer: NodeID) {
+    mutating func compare(_ summary: LogSummary, of peer: NodeID) {
         let range: LogRange = summary.range
         let isComparable: Bool = range.last <= commit && canChecksum(range)
-        conflicts[peer] = isComparable && log.checksum(of: range) != summary.checksum ? range.last : nil
+        standing.conflicts[peer] = isComparable && log.checksum(of: range) != summary.checksum ? range.last : nil
     }
 
     /// Returns false unless this log provably has the summarized entries, as it does not after compacting them.
@@ -42,7 +42,7 @@ extension Raft {
 
     /// A conflict ends with the compaction of its entries, because a snapshot replaces a log instead of extending it.
     func isVoteAcrossConflict(_ message: RaftMessage, from sender: NodeID) -> Bool {
-        guard let index = conflicts[sender], index > log.base.index else { return false }
+        guard let index = standing.conflicts[sender], index > log.base.index else { return false }
         switch message {
         case .preVoteRequest, .preVoteReply, .voteRequest, .voteReply: return true
         case .heartbeat, .heartbeatReply, .appendRequest, .appendReply, .snapshotChunk, .snapshotReply, .newerTerm,

@@ -1,0 +1,50 @@
+import Posix
+import Raft
+import Testing
+
+@Suite struct DataStandingTests {
+    private var cluster = CoreCluster()
+
+    private mutating func review(_ node: UInt64, after delay: Nanoseconds) {
+        cluster.run(delay)
+        let now = cluster.now
+        _ = cluster[node].reviewStanding(at: now)
+        cluster.settle()
+    }
+
+    @Test mutating func rolledBackNodeElectsOnlyTheIntactOne() {
+        cluster[2].setRefusingPeers([NodeID(1)])
+        cluster.isolate(1)
+        cluster.run(.seconds(2))
+        #expect(cluster.leader == nil)
+        cluster.isolate(3)
+        cluster.run(.seconds(2))
+        #expect(cluster.leader == NodeID(1))
+    }
+
+    @Test mutating func theVerdictEndsOnlyWithAReadAfterTheLastRefusal() {
+        cluster.elect(1)
+        cluster[2].setRefusingPeers([NodeID(3)])
+        review(2, after: .seconds(1))
+        #expect(cluster[2].standing.record.newerPeers == [NodeID(3)], "it is still refused")
+        cluster[2].setRefusingPeers([])
+        cluster.shouldHold = { $0.from == NodeID(2) }
+        review(2, after: .seconds(1))
+        #expect(cluster[2].standing.record.newerPeers == [NodeID(3)], "it only hears the leader")
+        cluster.releaseHeld()
+        #expect(cluster[2].standing.record == DataStanding.Record())
+        #expect(cluster.nodes[NodeID(2)]?.standingEvents == [.caughtUp])
+    }
+
+    @Test mutating func aRolledBackLeaderOutlastsAPause() {
+        cluster.elect(1)
+        let term = cluster[1].term
+        cluster.nodes[NodeID(3)]!.isStopped = true
+        for node: UInt64 in [1, 2] { cluster[node].setRefusingPeers([NodeID(3)]) }
+        cluster.isolate(1)
+        cluster.run(.seconds(5))
+        cluster.shouldHold = { _ in false }
+        cluster.run(.milliseconds(100))
+        #expect(cluster[1].term == term && cluster[1].lease?.isHeld(at: cluster.now) == true)
+    }
+}

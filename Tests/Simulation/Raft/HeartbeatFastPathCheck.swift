@@ -48,7 +48,8 @@ extension Simulation {
         var regular = nodes[nodeIndex].core
         // Work that is due only because time has passed is left to the timer, so it must not count as a difference.
         regular.didApply(through: regular.applied, at: now(nodeIndex))
-        guard regular.ready().isEmpty else { return }
+        let before = regular
+        guard regular.ready().isEmpty, regular == before else { return }
         coverage[.comparedHeartbeats] += 1
         regularPath(&regular)
         if regular.ready() != expected || regular != fast {

@@ -16,6 +16,9 @@ struct InvariantChecker {
         var applied = LogIndex.zero
     }
 
+    /// This covers all of a compacted log, and keeps the check quick for one that is never compacted.
+    private static let recheckedCommits: UInt64 = 32
+
     private(set) var firstViolation: String?
     private var leaders: [Term: LeaderOfTerm] = [:]
     private var highWaterMarks: [Int: HighWaterMarks] = [:]
@@ -24,6 +27,8 @@ struct InvariantChecker {
     private(set) var committed: [(entry: LogEntry, by: Term)] = []
     private var proposals: Set<ProposalID> = []
     var commitAtHeal = 0
+    /// False once disks have been reverted. `committed` then stays as it was.
+    var hasOneHistory = true
 
     var violation: String? {
         get { firstViolation }
@@ -34,7 +39,7 @@ struct InvariantChecker {
 
     /// Records that a new process of the same node has resumed leading `term`.
     mutating func recordResumedLeader(of term: Term, at nodeIndex: Int, boot: Int) {
-        guard leaders[term]?.nodeIndex == nodeIndex else { return fail("\(nodeIndex + 1) never led term \(term)") }
+        guard leaders[term]?.nodeIndex == nodeIndex || !hasOneHistory else { return fail("\(nodeIndex + 1) never led term \(term)") }
         leaders[term]?.boot = boot
     }
 
@@ -47,16 +52,34 @@ struct InvariantChecker {
         let node = nodes[nodeIndex]
         let core = node.core
         checkMonotonic(nodeIndex, core)
+        if hasOneHistory { checkHistory(nodeIndex, of: nodes) } else { checkOtherLeaders(beside: core, nodes) }
+        node.lease = core.lease
+        node.membership = core.membership
+        checkLeases(nodes, at: time)
+        if let broken = core.brokenInvariant { fail("\(core.id): \(broken)") }
+    }
+
+    private mutating func checkHistory(_ nodeIndex: Int, of nodes: [SimulatedNode]) {
+        let node = nodes[nodeIndex]
+        let core = node.core
         checkCommitted(node, core, nodes)
         if core.role == .leader { checkLeader(nodeIndex, node, core) }
         if lastCheckedEntry[nodeIndex] != core.last {
             lastCheckedEntry[nodeIndex] = core.last
             checkLogs(core, nodes)
         }
-        node.lease = core.lease
-        node.membership = core.membership
-        checkLeases(nodes, at: time)
-        if let broken = core.brokenInvariant { fail("\(core.id): \(broken)") }
+        if core.standing.record.newerPeers != nil || core.hasDivergedFromLeader {
+            fail("\(core.id) is intact, but has the standing \(core.standing.record)")
+        }
+    }
+
+    /// Reverted voters may elect a leader for a term that they have forgotten, but not while its first leader is in office.
+    private mutating func checkOtherLeaders(beside core: Raft, _ nodes: [SimulatedNode]) {
+        guard core.role == .leader else { return }
+        for other in nodes where other.isUp && other.id != core.id && other.core.role == .leader {
+            guard other.core.term == core.term, other.core.membership == core.membership else { continue }
+            fail("term \(core.term) has two leaders: \(other.id) and \(core.id)")
+        }
     }
 
     private mutating func checkMonotonic(_ nodeIndex: Int, _ core: Raft) {
@@ -92,7 +115,7 @@ struct InvariantChecker {
 
     mutating func checkApplied(_ entry: LogEntry, by node: SimulatedNode) {
         let offset = Int(entry.index.number) - 1
-        if offset < committed.count && committed[offset].entry != entry {
+        if hasOneHistory, offset < committed.count, committed[offset].entry != entry {
             fail("\(node.id) applied \(entry.position) where \(committed[offset].entry.position) is committed")
         }
     }
@@ -169,7 +192,8 @@ struct InvariantChecker {
             }
             var index = min(core.last.index, other.last.index)
             var hasMatched = false
-            while let mine = core.entry(at: index), let theirs = other.entry(at: index) {
+            let oldest = max(min(core.commit, other.commit).number, Self.recheckedCommits) - Self.recheckedCommits
+            while index.number > oldest, let mine = core.entry(at: index), let theirs = other.entry(at: index) {
                 hasMatched = hasMatched || mine.term == theirs.term
                 if hasMatched && mine != theirs { return fail("\(core.id) and \(other.id) differ at \(mine.position)") }
                 index = index.previous
@@ -182,7 +206,9 @@ struct InvariantChecker {
         let holders = nodes.filter {
             ($0.isUp || $0.isBeingReplaced) && $0.lease?.isHeld(at: $0.clock.instant(at: time)) == true
         }
-        if holders.count > 1 { fail("two valid leases: \(holders.compactMap(\.lease))") }
+        // A revert can bring back former members, whose quorum has no voter in common with today's.
+        let shareVoters = hasOneHistory || holders.allSatisfy { $0.membership == holders[0].membership }
+        if holders.count > 1, shareVoters { fail("two valid leases: \(holders.compactMap(\.lease))") }
     }
 }
 

@@ -25,7 +25,7 @@ extension Simulation {
             if !recovered.isDurable { coverage[.readOnlyStarts] += 1 }
             if outage != nil { scheduleDiskCheck(nodeIndex) }
             startServing(at: nodeIndex)
-            reconnect(nodeIndex)
+            connect(nodeIndex)
             turn(nodeIndex)
         case .interrupted:
             nodes[nodeIndex].isBeingReplaced = false
@@ -43,13 +43,6 @@ extension Simulation {
         }
     }
 
-    private mutating func reconnect(_ nodeIndex: Int) {
-        for other in nodes.indices where other != nodeIndex {
-            let delay = draw(isInjectingFaults ? plan.reconnectDelay : SimulationPlan.healthyReconnectDelay)
-            network.reconnect(nodeIndex, other, at: time + delay)
-        }
-    }
-
     mutating func deliver(_ message: RaftMessage, from sender: NodeID, to receiver: NodeID) {
         let nodeIndex = receiver.nodeIndex
         guard nodes[nodeIndex].isUp else { return }
@@ -58,6 +51,10 @@ extension Simulation {
             return
         }
         trace.line(at: time, "\(sender) → \(receiver)  \(message.summary)")
+        if message.isStepOfLease {
+            coverage[.leaseSteps] += 1
+            if nodes[nodeIndex].isReleased { invariants.fail("\(receiver) gets a message that 0.4.0 cannot read") }
+        }
         comparePaths(of: message, from: sender, at: nodeIndex)
         nodes[nodeIndex].core.step(message, from: sender, at: now(nodeIndex))
         if case .heartbeat(let heartbeat) = message { recordHeardCommit(of: heartbeat, at: nodeIndex) }
@@ -145,7 +142,8 @@ extension Simulation {
         }
         recordState(nodeIndex)
         invariants.check(nodeIndex, of: nodes, at: time)
-        if !isDeferred { serve(at: nodeIndex) }
+        checkElectionAfterRevert(nodeIndex)
+        if !isDeferred, invariants.hasOneHistory { serve(at: nodeIndex) }
     }
 
     mutating func scheduleWake(_ nodeIndex: Int, at deadline: UInt64) {
@@ -188,6 +186,11 @@ extension Simulation {
         if let successor = ready.abdication?.successor {
             coverage[.abdications] += 1
             try? nodes[nodeIndex].core.transferLeadership(to: successor, at: now(nodeIndex))
+        }
+        for event in ready.standingEvents {
+            trace.line(at: time, "\(id): \(event)")
+            if event == .restoresAllVoters { coverage[.restoredClusters] += 1 }
+            if event == .caughtUp { coverage[.catchUps] += 1 }
         }
         completeClientOperations(ready, at: nodeIndex)
         takeSnapshot(nodeIndex)
@@ -236,7 +239,8 @@ extension Simulation {
     }
 
     private mutating func send(_ message: RaftMessage, from sender: NodeID, to receiver: NodeID) {
-        guard receiver.nodeIndex < nodes.count, network.delivers(from: sender, to: receiver, at: time)
+        guard receiver.nodeIndex < nodes.count, isAdmitted(sender, by: receiver),
+            network.delivers(from: sender, to: receiver)
         else { return }
         if isInjectingFaults && chance(plan.lossRate) { return }
         // TCP never duplicates messages, but every message except a forwarded proposal must tolerate duplicates.

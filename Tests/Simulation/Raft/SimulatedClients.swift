@@ -41,9 +41,8 @@ struct SimulatedClients {
 /// Simulates clients that read and write at random nodes.
 extension Simulation {
     mutating func issueClientOperation() {
-        let end = plan.faultDuration.count + plan.recoveryDuration.count
         let interval = draw(isInjectingFaults ? plan.operationInterval : SimulationPlan.recoveryOperationInterval)
-        if time + plan.quietDuration < end { queue.schedule(.clientOperation, at: time + interval) }
+        if plan.hasRevert || time + plan.quietDuration < end { queue.schedule(.clientOperation, at: time + interval) }
         let nodeIndex = pickNode()
         guard nodes[nodeIndex].isUp else { return }
         clients.issuedCount += 1

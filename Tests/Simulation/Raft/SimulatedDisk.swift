@@ -32,8 +32,8 @@ struct SimulatedDisk {
     private static let operationsPerJob: [UInt64] = [5, 15]
 
     private let owner: NodeStorage<MemoryDisk>.Owner
-    private let memory = MemoryDisk()
-    private let storage = StorageBox()
+    private var memory = MemoryDisk()
+    private var storage = StorageBox()
     private(set) var pending: [Job] = []
     private(set) var snapshotInProgress: RaftSnapshot?
     var recoveryInProgress: RaftDiskWrite?
@@ -47,6 +47,15 @@ struct SimulatedDisk {
     init(node: NodeID) {
         owner = .init(
             cluster: "simulated", node: node, newIncarnation: 0x9E37_79B9_7F4A_7C15 &* node.number, created: "now")
+    }
+
+    /// Returns an independent copy, as a hypervisor takes it: without what the machine has not synced.
+    func snapshot(_ random: inout RandomSource) -> SimulatedDisk {
+        var copy = self
+        (copy.memory, copy.storage) = (memory.copy(), StorageBox())
+        copy.abandonJobs()
+        copy.memory.losePower(.random(RandomSource(seed: random.next())))
+        return copy
     }
 
     mutating func enqueue(_ job: Job) { pending.append(job) }

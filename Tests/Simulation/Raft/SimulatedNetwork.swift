@@ -1,25 +1,14 @@
 import Raft
 
-/// Tracks which directed links are cut, and when the connections of a restarted node come up.
+/// Tracks which directed links are cut.
 struct SimulatedNetwork {
     private var cutLinks: Set<Int> = []
-    private var connectedAt: [UInt64]
     private let nodeCount: Int
 
-    init(nodeCount: Int) {
-        self.nodeCount = nodeCount
-        connectedAt = Array(repeating: 0, count: nodeCount * nodeCount)
-    }
+    init(nodeCount: Int) { self.nodeCount = nodeCount }
 
-    func delivers(from sender: NodeID, to receiver: NodeID, at time: UInt64) -> Bool {
-        let link = link(sender.nodeIndex, receiver.nodeIndex)
-        return time >= connectedAt[link] && !cutLinks.contains(link)
-    }
-
-    /// Keeps the two nodes disconnected until `time`.
-    mutating func reconnect(_ first: Int, _ second: Int, at time: UInt64) {
-        connectedAt[link(first, second)] = time
-        connectedAt[link(second, first)] = time
+    func delivers(from sender: NodeID, to receiver: NodeID) -> Bool {
+        !cutLinks.contains(link(sender.nodeIndex, receiver.nodeIndex))
     }
 
     mutating func heal() { cutLinks = [] }

@@ -3,7 +3,16 @@ import Raft
 
 /// A simulated machine and the node process that runs on it.
 final class SimulatedNode {
+    /// The small files of the data directory, beside the log that `SimulatedDisk` holds.
+    struct StoredFiles {
+        var starts = NodeStartHistory()
+        var peerStarts = PeerStartHistoryFile()
+        var standing = DataStanding.Record()
+    }
+
     let id: NodeID
+    /// Whether the node stands for 0.4.0.
+    let isReleased: Bool
     let clock: SimulatedClock
     let initialMembership: Membership
     let keyCount: Int
@@ -11,7 +20,13 @@ final class SimulatedNode {
     let entriesPerSnapshot: UInt64
 
     var disk: SimulatedDisk
+    var stored = StoredFiles()
     var core: Raft
+    /// The process of each peer that this process has admitted.
+    var admittedBoots: [NodeID: Int] = [:]
+    private var refusingPeers: Set<NodeID> = []
+    /// The machine stays switched off until this time.
+    var offUntil: UInt64 = 0
     var machine: RegisterMachine
     var served = ServedStateSelector<LogIndex>()
     var lastDurableChange = LogIndex.zero
@@ -47,6 +62,7 @@ final class SimulatedNode {
 
     init(id: NodeID, clock: SimulatedClock, initialMembership: Membership, plan: SimulationPlan) {
         self.id = id
+        isReleased = id.number <= plan.releasedNodes
         disk = SimulatedDisk(node: id)
         self.clock = clock
         self.initialMembership = initialMembership
@@ -63,6 +79,11 @@ final class SimulatedNode {
 
     var isRunning: Bool { isUp && !isPaused }
 
+    func setRefusal(_ isRefused: Bool, by peer: NodeID) {
+        if isRefused { refusingPeers.insert(peer) } else { refusingPeers.remove(peer) }
+        core.setRefusingPeers(refusingPeers.sorted())
+    }
+
     func start(_ recovered: RecoveredRaftState, seed: UInt64, at time: UInt64) {
         isUp = true
         isDiskCheckScheduled = false
@@ -74,7 +95,14 @@ final class SimulatedNode {
         diskFreeAt = time
         var settings = settings
         settings.seed = seed
+        settings.skippedTerms = isBeingReplaced ? 0 : UInt8(truncatingIfNeeded: seed >> 8)
         core = Raft(settings, recovered: recovered, resuming: resumeState, at: clock.instant(at: time))
+        core.standing = DataStanding(stored.standing, peerStarts: stored.peerStarts)
+        if recovered.isDurable, !isBeingReplaced {
+            let marks = (stored.starts.marks + [seed]).suffix(NodeStartHistory.maxMarks)
+            stored.starts = NodeStartHistory(marks: Array(marks), count: stored.starts.count + 1)
+        }
+        (admittedBoots, refusingPeers) = ([:], [])
         resumeState = nil
         isBeingReplaced = false
         membership = core.membership

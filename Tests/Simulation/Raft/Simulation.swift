@@ -10,6 +10,11 @@ package struct Simulation {
         case wake(NodeID, boot: Int, number: Int)
         case written(NodeID, boot: Int)
         case snapshotWritten(NodeID, boot: Int)
+        case dial(Dial)
+        case reviewStanding(NodeID, boot: Int)
+        case compare(LogComparisonMessage, from: NodeID, to: NodeID)
+        case snapshotMachine(NodeID)
+        case checkRecovery
         case crash(NodeID, boot: Int, SimulatedDisk.CrashKind)
         case restart(NodeID)
         /// A new process replaces the node's current one.
@@ -53,9 +58,13 @@ package struct Simulation {
     var trace: SimulationTrace
     var coverage = SimulationCoverage()
     var isInjectingFaults = true
+    var revert = Revert()
+    /// The true time at which the run ends.
+    var end: UInt64
 
     package init(_ plan: SimulationPlan, recording: Bool = false) {
         self.plan = plan
+        end = plan.faultDuration.count + plan.recoveryDuration.count
         random = RandomSource(seed: plan.seed ^ 0x5EED)
         let initialMembership = Membership(voters: (1...UInt64(plan.nodeCount)).map { NodeID($0) })
         nodes = []
@@ -72,11 +81,12 @@ package struct Simulation {
     }
 
     /// Runs the plan for a seed. If the run fails, it is repeated to record a transcript.
-    package static func outcome(ofSeed seed: UInt64) -> Outcome {
-        var simulation = Simulation(SimulationPlan(seed: seed))
+    package static func outcome(ofSeed seed: UInt64, hasRevert: Bool = false) -> Outcome {
+        let plan = SimulationPlan(seed: seed, hasRevert: hasRevert)
+        var simulation = Simulation(plan)
         let outcome = simulation.run()
         guard outcome.violation != nil else { return outcome }
-        var recorded = Simulation(SimulationPlan(seed: seed), recording: true)
+        var recorded = Simulation(plan, recording: true)
         return recorded.run()
     }
 
@@ -87,14 +97,16 @@ package struct Simulation {
         queue.schedule(.fault, at: draw(plan.faultInterval))
         if plan.hasStorageOutage { queue.schedule(.storageOutage, at: draw(100_000_000...600_000_000)) }
         queue.schedule(.endOfFaults, at: plan.faultDuration.count)
-        let end = plan.faultDuration.count + plan.recoveryDuration.count
+        for node in nodes where plan.hasRevert {
+            queue.schedule(.snapshotMachine(node.id), at: draw(200_000_000...plan.faultDuration.count - 1))
+        }
         while let (time, event) = queue.next(), time <= end, invariants.violation == nil {
             self.time = max(self.time, time)
             coverage[.steps] += 1
             handle(event)
         }
-        if invariants.violation == nil { checkConvergence() }
-        if invariants.violation == nil { invariants.violation = clients.history.violation() }
+        if invariants.violation == nil, !plan.hasRevert { checkConvergence() }
+        if invariants.violation == nil, !plan.hasRevert { invariants.violation = clients.history.violation() }
         return Outcome(
             seed: plan.seed, violation: invariants.violation, fingerprint: trace.fingerprint, coverage: coverage,
             transcript: trace.lines)
@@ -108,7 +120,13 @@ package struct Simulation {
         case .snapshotWritten(let node, let boot): finishSnapshot(node.nodeIndex, boot: boot)
         case .crash(let node, let boot, let kind): if nodes[node.nodeIndex].boot == boot { crash(node.nodeIndex, kind) }
         case .restart(let node):
-            if !nodes[node.nodeIndex].isUp && !nodes[node.nodeIndex].isLost { start(node.nodeIndex) }
+            let machine = nodes[node.nodeIndex]
+            if !machine.isUp, !machine.isLost, time >= machine.offUntil { start(node.nodeIndex) }
+        case .dial(let dial): handle(dial)
+        case .reviewStanding(let node, let boot): reviewStanding(node.nodeIndex, boot: boot)
+        case .compare(let message, let sender, let receiver): deliver(message, from: sender, to: receiver)
+        case .snapshotMachine(let node): takeMachineSnapshot(node.nodeIndex)
+        case .checkRecovery: checkRecovery()
         case .replace(let node, let boot): replaceProcess(node.nodeIndex, boot: boot)
         case .resume(let node): resume(node.nodeIndex)
         case .detectProcessExit(let dead, let node, let boot):
@@ -121,7 +139,7 @@ package struct Simulation {
         case .clientOperation: issueClientOperation()
         case .propose(let id, let command): propose(id, command, at: id.node.nodeIndex)
         case .read(let id, let node, let boot): read(id, at: node.nodeIndex, boot: boot)
-        case .endOfFaults: endFaults()
+        case .endOfFaults: if plan.hasRevert { revertMachines() } else { endFaults() }
         }
     }
 

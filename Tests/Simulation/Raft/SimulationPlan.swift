@@ -19,6 +19,10 @@ package struct SimulationPlan: Sendable {
     package var keyCount = 3
     /// The number of nodes without `adaptsLease`, which neither renew the long lease nor wait longer for votes.
     var fixedLeaseNodes: UInt64
+    /// The number of nodes that stand for 0.4.0.
+    var releasedNodes: UInt64
+    /// Whether machines return to snapshots when the faults end.
+    let hasRevert: Bool
     /// Whether the disks of any set of nodes stop working for seconds.
     var hasStorageOutage: Bool
 
@@ -79,8 +83,9 @@ package struct SimulationPlan: Sendable {
         return limits
     }
 
-    package init(seed: UInt64) {
+    package init(seed: UInt64, hasRevert: Bool = false) {
         self.seed = seed
+        self.hasRevert = hasRevert
         var random = RandomSource(seed: seed)
         func pick<Value>(_ values: [Value]) -> Value { values[Int(random.next() % UInt64(values.count))] }
         nodeCount = pick([3, 3, 5])
@@ -106,6 +111,12 @@ package struct SimulationPlan: Sendable {
         weights = Fault.allCases.map { ($0, $0 == .rot ? pick([0, 0, 0, 1]) : pick([0, 1, 1, 4])) }
         fixedLeaseNodes = pick([0, 0, 1, 2, 5])
         hasStorageOutage = pick([false, false, false, true])
+        releasedNodes = pick([0, 0, 0, 0, 1, 2])
+        if hasRevert {
+            weights.removeAll { $0.fault == .rot }
+            // A compacted log cannot prove that it has a peer's entries.
+            entriesPerSnapshot = pick([entriesPerSnapshot, 100_000, 100_000])
+        }
         if hasStorageOutage {
             faultDuration = .milliseconds(3500)
             // Few processes would otherwise live long enough to miss the deadline for a revocation.

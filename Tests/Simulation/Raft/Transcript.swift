@@ -1,3 +1,4 @@
+import Posix
 import Raft
 
 /// Formats messages as one-line summaries for transcripts.

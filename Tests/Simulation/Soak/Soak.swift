@@ -22,7 +22,7 @@ enum Soak {
                 check(report.violation, report.transcript.suffix(options.lines), seed: seed)
                 counts.merge(report.counts, uniquingKeysWith: +)
             } else {
-                let outcome = Simulation.outcome(ofSeed: seed)
+                let outcome = Simulation.outcome(ofSeed: seed, hasRevert: options.hasRevert)
                 check(outcome.violation, outcome.transcript.suffix(options.lines), seed: seed)
                 coverage += outcome.coverage
             }
@@ -51,6 +51,7 @@ enum Soak {
     private struct Options {
         /// The scenario to run, or nil for the simulator of Raft and its storage.
         var scenario: ((UInt64) -> ScenarioReport)?
+        var hasRevert = false
         var first: UInt64 = 1
         var seeds = UInt64.max
         var seconds = Double.infinity
@@ -62,6 +63,7 @@ enum Soak {
             while let name = remaining.popFirst() {
                 let text = remaining.popFirst() ?? ""
                 switch (name, UInt64(text)) {
+                case ("--scenario", _) where text == "reverts": hasRevert = true
                 case ("--scenario", _) where text == "moves": scenario = MoveScenario.run
                 case ("--scenario", _) where text == "forwarded-moves": scenario = MoveScenario.runWithForwarding
                 case ("--scenario", _) where text == "forwarding": scenario = ForwardingScenario.run
@@ -81,7 +83,7 @@ enum Soak {
                 default:
                     print(
                         "usage: soak [--scenario moves|forwarded-moves|forwarding|stops|spread|needs|lone|slowdown|long-lease"
-                            + "|step-down|backends|uploads] "
+                            + "|step-down|reverts|backends|uploads] "
                             + "[--first SEED] [--seeds COUNT] [--seconds LIMIT] [--lines OF_TRANSCRIPT]"
                     )
                     exit(2)

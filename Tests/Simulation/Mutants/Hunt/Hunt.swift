@@ -50,6 +50,11 @@ enum Hunt {
         return simulation.run().violation
     }
 
+    static func reverts(_ seed: UInt64) -> String? {
+        var simulation = Simulation(SimulationPlan(seed: seed, hasRevert: true))
+        return simulation.run().violation
+    }
+
     /// Cuts the power while the log starts new segments. The cluster's simulation rarely hits those few operations.
     static func logRoll(_ seed: UInt64) -> String? {
         let (disk, options) = (MemoryDisk(), WriteAheadLog<MemoryDisk>.Options(segmentBytes: 1))

@@ -22,6 +22,8 @@ struct ElectionCampaign: Hashable, Sendable {
     /// The newest term in which one of this candidate's supporters was leader or heard from one. Nil if one of them
     /// restarted so recently that it may have forgotten a leader whose loans of virtual addresses are still valid.
     var newestLeaderTerm: Term? = .zero
+    /// Whether the candidate or a supporter has neither led nor heard a leader since it started.
+    var hasNewlyStartedVoter: Bool = false
 }
 
 /// Leader election (Raft paper section 5.2) with pre-vote (Raft thesis section 9.6).
@@ -76,6 +78,7 @@ extension Raft {
 
     mutating func startPreVote() {
         campaign = ElectionCampaign(kind: .preVote, attempt: random.next(), startedAt: now, granted: [id], retryAt: now)
+        campaign?.hasNewlyStartedVoter = newestLeaderTerm == .zero
         electionDeadline = campaignDeadline()
         requestVotes()
         countVotes()
@@ -118,6 +121,7 @@ extension Raft {
 
     /// Replies to a pre-vote without changing the term or a follower's election deadline (hashicorp/raft#609).
     mutating func handlePreVoteRequest(_ request: VoteRequest, from sender: NodeID) {
+        recordLogEnd(request.last, of: sender)
         // The candidate yields to this request, which arrives before the reply.
         if deposedLeadership != nil { requestVotes() }
         let granted =
@@ -182,6 +186,7 @@ extension Raft {
     private mutating func countGrant(of voter: NodeID, contact: LeaderContactAge) {
         guard var campaign else { return }
         campaign.granted.insert(voter)
+        if contact.newestLeaderTerm == .zero { campaign.hasNewlyStartedVoter = true }
         campaign.earlierLeases.shortEnd = max(campaign.earlierLeases.shortEnd, leaseEnd(after: contact) ?? .zero)
         if contact.promisedTerm > releasedThrough {
             let promise = LongLeasePromise(term: contact.promisedTerm, until: now + contact.promiseRemaining)
@@ -197,7 +202,9 @@ extension Raft {
     private mutating func countVotes() {
         guard let campaign, membership.hasMajority(where: campaign.granted.contains) else { return }
         switch campaign.kind {
-        case .preVote: if storage == .sound, mayCampaign { startCampaign() } else { self.campaign = nil }
+        case .preVote:
+            guard storage == .sound, mayCampaign, !defersCampaign(after: campaign) else { return self.campaign = nil }
+            startCampaign()
         case .vote:
             // Unless its own vote is durable, this node could crash and win the same term a second time.
             guard campaign.granted.contains(id) else { return }
@@ -210,6 +217,7 @@ extension Raft {
         let claimableFrom = max(now, campaign.earlierLeases.end(releasedThrough: releasedThrough))
         self.campaign = nil
         newestLeaderTerm = term
+        standing.deferral.reset()
         leader = id
         leadership = LeaderState(
             log: log, commit: commit, self: id, claimableFrom: claimableFrom, formerLeader: formerLeader, now: now)
@@ -228,6 +236,7 @@ extension Raft {
     /// starts early.
     package mutating func handleProcessDeath(_ node: NodeID, at now: Instant) {
         advanceClock(to: now)
+        standing.deferral.forget(node)
         guard leadership == nil, contact.leader == node, !contact.isGone else { return }
         contact.isGone = true
         leader = nil

@@ -61,6 +61,7 @@ extension Raft {
         contact = LeaderContact(leader: leader, term: term, at: now)
         (campaignsWithoutLeader, awaitedSuccessor) = (0, nil)
         if !following.yieldedTo.isEmpty { following.yieldedTo = [] }
+        standing.deferral.reset()
         clearExpiredPromise()
         newestLeaderTerm = max(newestLeaderTerm, term)
         electionDeadline = randomElectionDeadline()

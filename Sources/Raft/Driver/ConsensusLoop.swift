@@ -413,6 +413,8 @@ final class ConsensusLoop<Host: RaftApplication> {
             Log.warning(
                 "raft: all other voters were rolled back to older copies, so the cluster continues from this node's "
                     + "data; repeat any change that it has missed")
+        case .defersCampaign(let voter):
+            Log.info("raft: letting node \(voter) campaign first, because its log is newer")
         case .caughtUp: Log.info("members: this node has all committed changes again")
         }
     }

@@ -39,7 +39,9 @@ struct InvariantChecker {
 
     /// Records that a new process of the same node has resumed leading `term`.
     mutating func recordResumedLeader(of term: Term, at nodeIndex: Int, boot: Int) {
-        guard leaders[term]?.nodeIndex == nodeIndex || !hasOneHistory else { return fail("\(nodeIndex + 1) never led term \(term)") }
+        guard leaders[term]?.nodeIndex == nodeIndex || !hasOneHistory else {
+            return fail("\(nodeIndex + 1) never led term \(term)")
+        }
         leaders[term]?.boot = boot
     }
 

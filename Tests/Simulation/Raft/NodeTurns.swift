@@ -190,6 +190,7 @@ extension Simulation {
         for event in ready.standingEvents {
             trace.line(at: time, "\(id): \(event)")
             if event == .restoresAllVoters { coverage[.restoredClusters] += 1 }
+            if case .defersCampaign = event { coverage[.deferredCampaigns] += 1 }
             if event == .caughtUp { coverage[.catchUps] += 1 }
         }
         completeClientOperations(ready, at: nodeIndex)

@@ -7,7 +7,7 @@ package struct SimulationCoverage: Sendable, CustomStringConvertible {
         case replaysWithoutLeader, startsWithUnknownCommit
         case storageOutages, recoveries, readOnlyStarts, changesServedFromMemory, credentialRefusals
         case snapshotsTaken, snapshotsInstalled
-        case logComparisons, revertedMachines, refusals, restoredClusters, catchUps
+        case logComparisons, revertedMachines, refusals, restoredClusters, catchUps, deferredCampaigns
         case electionsWithAllCommits, electionsWithLostCommits, revertsThatNeedAnOperator
         /// The number of heartbeats and replies for which the fast path was compared with the regular path.
         case comparedHeartbeats

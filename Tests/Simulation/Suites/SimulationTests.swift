@@ -38,6 +38,17 @@ import Testing
         #expect(coverage[.membershipChanges] > 2 && coverage[.writes] > 500 && coverage[.reads] > 500)
     }
 
+    @Test func revertedDisksGiveNoSecondLeaderAndLoseNoCommitOfAConnectedVoter() {
+        var coverage = SimulationCoverage()
+        // With these seeds, an older snapshot would win unless its node deferred its campaign.
+        for seed in [47, 62] + (1...Self.seeds / 4) {
+            let outcome = Simulation.outcome(ofSeed: seed, hasRevert: true)
+            coverage += outcome.coverage
+            #expect(outcome.violation == nil, "seed \(seed)\n\(outcome.transcript.suffix(120).joined(separator: "\n"))")
+        }
+        #expect(coverage[.revertedMachines] > 2 && coverage[.deferredCampaigns] > 0, "\(coverage)")
+    }
+
     @Test func runsAreDeterministic() {
         for seed in 1...UInt64(isOptimizedBuild ? 4 : 1) {
             var first = Simulation(SimulationPlan(seed: seed), recording: true)

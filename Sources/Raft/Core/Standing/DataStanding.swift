@@ -3,7 +3,8 @@ import Posix
 /// What a node knows about disks that went back in time, its own and its peers'. Raft assumes that none does.
 ///
 /// It takes the peers' introductions, their refusals and comparisons of logs. From those it decides whom the node admits
-/// (RollbackRecovery.swift), whose entries it accepts (LogComparison.swift), and its part in elections.
+/// (RollbackRecovery.swift), whose entries it accepts (LogComparison.swift), and its part in elections
+/// (CampaignDeferral.swift).
 package struct DataStanding: Hashable, Sendable {
     /// The verdicts on this node's own data, which must survive a restart. A node can have both, because a peer with
     /// newer data may refuse it while a leader with older data contradicts it. Without either, it is intact.
@@ -26,6 +27,7 @@ package struct DataStanding: Hashable, Sendable {
         case readmitted(NodeID)
         case restoresAllVoters
         case caughtUp
+        case defersCampaign(to: NodeID)
     }
 
     struct CatchUpRead: Hashable, Sendable {
@@ -43,6 +45,7 @@ package struct DataStanding: Hashable, Sendable {
     /// The peers that have committed other entries than this node, at or before these indexes.
     var conflicts: [NodeID: LogIndex] = [:]
     var comparison: LogComparison = LogComparison()
+    var deferral: CampaignDeferral = CampaignDeferral()
     fileprivate var isRefused: Bool = false
     fileprivate var catchUpRead: CatchUpRead?
     fileprivate var nextCatchUpRead: Instant = .zero

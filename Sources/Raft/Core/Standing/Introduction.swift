@@ -16,5 +16,7 @@ extension Raft {
         acceptsLeaseSteps[peer] = message.acceptsLeaseSteps
         if let summary = message.summary { compare(summary, of: peer) }
         scheduleComparison(by: .zero)
+        standing.deferral.forget(peer)
+        recordLogEnd(LogPosition(term: message.lastTerm ?? last.term, index: message.last), of: peer)
     }
 }

@@ -36,6 +36,46 @@ import Testing
         #expect(cluster.nodes[NodeID(2)]?.standingEvents == [.caughtUp])
     }
 
+    /// Starts all nodes with logs that end at the given positions. Node 3 has a stored promise, so it campaigns last.
+    private mutating func start(logs: [[UInt64]]) {
+        for (id, terms) in zip(CoreCluster.ids, logs) {
+            let entries = terms.enumerated().map {
+                LogEntry(term: Term($1), index: LogIndex(UInt64($0 + 1)), payload: .noop)
+            }
+            let hardState = HardState(term: Term(2), vote: nil, promisedTerm: id == NodeID(3) ? Term(2) : .zero)
+            cluster.add(
+                id,
+                recovered: RecoveredRaftState(
+                    hardState: hardState, entries: entries, initialMembership: Membership(voters: CoreCluster.ids)))
+        }
+        cluster.introduceNodes()
+    }
+
+    @Test(arguments: [[[1], [1, 1], [1, 1, 1]], [[1, 1, 1], [1], [1, 2]]] as [[[UInt64]]])
+    mutating func theNewestLogWinsAfterAColdStart(logs: [[UInt64]]) {
+        start(logs: logs)
+        cluster.run(.milliseconds(2200))
+        #expect(cluster.leader == NodeID(3))
+    }
+
+    @Test mutating func aNewerVoterThatCannotLeadIsAwaitedOnce() {
+        start(logs: [[1], [1], [1, 1]])
+        cluster[3].handleStorageFailure()
+        cluster.run(.seconds(2))
+        #expect(cluster.leader == nil)
+        cluster.run(.milliseconds(500))
+        #expect(cluster.leader != nil)
+    }
+
+    @Test mutating func aNewerVoterThatHasDiedIsNotAwaited() {
+        start(logs: [[1], [1], [1, 1]])
+        cluster.nodes[NodeID(3)]!.isStopped = true
+        let now = cluster.now
+        for node: UInt64 in [1, 2] { cluster[node].handleProcessDeath(NodeID(3), at: now) }
+        cluster.run(.milliseconds(200))
+        #expect(cluster.leader != nil)
+    }
+
     @Test mutating func aRolledBackLeaderOutlastsAPause() {
         cluster.elect(1)
         let term = cluster[1].term

@@ -2,7 +2,6 @@ import Glibc
 import HTTP
 import Model
 import Posix
-import Raft
 import VirtualIP
 
 /// Keeps a clone of a running machine from starting with the original's IP address. Peers would take it for a restart,
@@ -14,59 +13,64 @@ package struct CloneCheck {
         case stopped
     }
 
-    private static let carrierPollInterval: Nanoseconds = .milliseconds(100)
-
     private let node: NodeConfiguration
     private let file: LastMachineFile
+    private let startup: StartupWait
 
-    package init(_ node: NodeConfiguration) {
-        self.node = node
+    package init(_ node: NodeConfiguration, _ startup: StartupWait) {
+        (self.node, self.startup) = (node, startup)
         file = LastMachineFile(dataDirectory: node.dataDirectory)
     }
 
-    /// A check that cannot be made lets the node start.
+    /// Waits for the address with which the node last ran, since that tells a clone from its original. A check that
+    /// cannot be made lets the node start.
     package func run(stoppedBy signals: borrowing SignalDescriptor) throws(StartupError) -> Outcome {
-        guard let last = file.load(), !last.isThisMachine else { return .mayStart }
-        do throws(SystemError) {
-            var netlink: NetlinkSocket = try NetlinkSocket()
-            if let own = try netlink.addresses().first(where: { $0.address == last.address }) {
-                guard try awaitCarrier(on: own.interface, &netlink, signals) else { return .stopped }
-                return try last.answers(on: own.interface) ? .isClone(of: last) : .mayStart
-            }
-        } catch {
-            Log.info("members: cannot check that this machine is not a clone: \(error)")
-            return .mayStart
-        }
-        guard last.address == node.localPeer?.raft.numericAddress?.ip else { return .mayStart }
-        // The address may yet come, and binding to it fails neither then nor with `ip_nonlocal_bind`.
-        throw StartupError("\(RaftNodeError.system(SystemError("use", "\(last.address)", code: EADDRNOTAVAIL)))")
+        guard let last = file.load() else { return .mayStart }
+        guard try startup.wait(for: .address(last.address), stoppedBy: signals, until: { !lacksAddress(of: last) })
+        else { return .stopped }
+        if last.isThisMachine { return .mayStart }
+        guard let interface = attempt({ () throws(SystemError) in try Self.interface(with: last.address) }) ?? nil
+        else { return .mayStart }
+        // Clones are often booted with their network disconnected.
+        let carrier: StartupWait.Reason = .carrier(
+            interface: interfaceName(at: interface) ?? "the interface", lastMachineFile: file.path)
+        guard try startup.wait(for: carrier, stoppedBy: signals, until: { !lacksCarrier(on: interface) })
+        else { return .stopped }
+        let isClone: Bool? = attempt { () throws(SystemError) in try last.answers(on: interface) }
+        return isClone == true ? .isClone(of: last) : .mayStart
     }
 
-    /// Clones are often booted with their network disconnected. A node that can reach clients does not wait, because it
-    /// may hold the addresses alone.
-    ///
-    /// - Returns: False if a signal has ended the wait.
-    private func awaitCarrier(
-        on interface: UInt32, _ netlink: inout NetlinkSocket, _ signals: borrowing SignalDescriptor
-    )
-        throws(SystemError) -> Bool
-    {
-        var hasWaited: Bool = false
-        while try !netlink.isUp(interface: interface) {
-            if case .netlink(let clients, _) = node.virtualAddress,
-                (try? netlink.isUp(interface: if_nametoindex(clients))) == true
-            {
-                break
-            }
-            if !hasWaited {
-                Log.warning(
-                    "members: waiting for a carrier on \(interfaceName(at: interface) ?? "the interface"), to check that "
-                        + "this machine is not a clone; to skip that, delete \(file.path) and start the node again")
-            }
-            hasWaited = true
-            Poll.wait(for: signals.raw, until: .now() + Self.carrierPollInterval)
-            if [SIGTERM, SIGINT].contains(signals.next()) { return false }
+    private func attempt<Value>(_ step: () throws(SystemError) -> Value) -> Value? {
+        do throws(SystemError) { return try step() } catch {
+            Log.info("members: cannot check that this machine is not a clone: \(error)")
+            return nil
         }
-        return true
+    }
+
+    /// An address with which the node has never run may be a typing error, so Raft's listener reports that one.
+    private func lacksAddress(of last: MachineIdentity) -> Bool {
+        guard last.address == node.localPeer?.raft.numericAddress?.ip else { return false }
+        do throws(SystemError) {
+            _ = try Socket.bound(to: SocketAddress(ip: last.address, port: 0), options: [])
+            // With `ip_nonlocal_bind`, a clone could bind too, and would pass for the original once the address comes.
+            if last.isThisMachine { return false }
+            return try Self.interface(with: last.address) == nil
+        } catch {
+            return error.code == EADDRNOTAVAIL
+        }
+    }
+
+    /// A node that can reach clients does not wait, because it may hold the addresses alone.
+    private func lacksCarrier(on interface: UInt32) -> Bool {
+        guard var netlink = try? NetlinkSocket(), (try? netlink.isUp(interface: interface)) == false else {
+            return false
+        }
+        guard case .netlink(let clients, _) = node.virtualAddress else { return true }
+        return (try? netlink.isUp(interface: if_nametoindex(clients))) != true
+    }
+
+    private static func interface(with address: IPAddress) throws(SystemError) -> UInt32? {
+        var netlink: NetlinkSocket = try NetlinkSocket()
+        return try netlink.addresses().first { $0.address == address }?.interface
     }
 }

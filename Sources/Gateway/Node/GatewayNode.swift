@@ -52,8 +52,9 @@ package final class GatewayNode: Sendable {
     /// message.
     package init(
         _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?,
-        oldProcess: UpgradePredecessorProcess?
+        oldProcess: UpgradePredecessorProcess?, after wait: StartupWait? = nil
     ) throws(StartupError) {
+        let adminSocket: Int32? = wait?.end()
         programPath = installedPath() ?? ""
         serviceEnvironment = try? ServiceEnvironment.read(forNodeFile: path)
         isProvenFlag = Atomic(oldProcess == nil)
@@ -173,7 +174,8 @@ package final class GatewayNode: Sendable {
         notices = VirtualAddressSetup.makeNoticeListener(
             on: raft.listenAddress, inheriting: inherited?.notices, view, raft, migration, network, forwarder)
         let services = NodeAdminServices(context: context, reporter: NodeStatusReporter(context))
-        let admin = try AdminListeners(configuration, adminCredentials, inheriting: inherited, services)
+        let admin = try AdminListeners(
+            configuration, adminCredentials, inheriting: inherited, openSocket: adminSocket, services)
         self.admin = admin
         control = try StartupError.wrap { () throws(SystemError) in
             try Posix.Thread(name: "control") {

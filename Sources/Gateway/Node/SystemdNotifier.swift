@@ -15,6 +15,8 @@ package struct SystemdNotifier: Sendable {
     }
 
     package func notifyReady() { send("READY=1\nSTATUS=serving") }
+    /// The wait has no limit, so systemd must neither time out nor hold up the boot.
+    func notifyWaiting(_ reason: String) { send("READY=1\nSTATUS=\(reason)") }
     /// Also turns the watchdog off. systemd does so when a stop begins, but a later ping turns it on again.
     package func notifyStopping() { send("STOPPING=1\nWATCHDOG_USEC=0") }
     /// Tells systemd that `pid` is now the main process of the service.

@@ -71,7 +71,8 @@ struct RunCommand: Command {
         ignoreSignalsOfFailedWrites()
         SlowClosingSocket.reserveLowDescriptors()
         let (configuration, seed) = try prepare(path)
-        switch oldProcess == nil ? try CloneCheck(configuration).run(stoppedBy: signalDescriptor) : .mayStart {
+        let wait: StartupWait = StartupWait(configuration)
+        switch oldProcess == nil ? try CloneCheck(configuration, wait).run(stoppedBy: signalDescriptor) : .mayStart {
         case .mayStart: break
         case .stopped: return .success
         case .isClone(let original):
@@ -90,7 +91,7 @@ struct RunCommand: Command {
         if oldProcess?.raisesLevel == false, let refusal = PredecessorLevelCheck(configPath: path).refusal() {
             throw StartupError(refusal)
         }
-        let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess)
+        let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess, after: wait)
         let systemd = SystemdNotifier()
         Log.info(
             "gwnode \(gwnodeVersion) node \(configuration.node.name) (\(configuration.node.id)) of cluster "

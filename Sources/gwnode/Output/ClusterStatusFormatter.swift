@@ -229,6 +229,7 @@ package enum ClusterStatusFormatter {
     }
 
     static func headline(_ status: StatusDocument) -> String {
+        if status.nodes.isEmpty { return "cluster \(status.cluster): unknown until this node has started" }
         let leader = status.leader.map { "leader \(name(of: $0, status))" } ?? "no leader"
         let quorum = status.quorum ? "quorum" : "no quorum"
         let revision = status.revision == 0 ? "no configuration" : "configuration \(status.revision)"

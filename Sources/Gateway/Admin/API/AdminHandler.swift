@@ -3,7 +3,7 @@ import Posix
 import State
 
 /// Handles admin API requests by calling the node's services.
-package struct AdminHandler: Sendable {
+package struct AdminHandler: AdminRequestHandler {
     let services: any AdminServices
     private var access: AdminAccessControl
     private let log = AdminRequestLog()
@@ -26,19 +26,13 @@ package struct AdminHandler: Sendable {
         return handler
     }
 
-    var requiresToken: Bool { access.requiresToken }
+    package var requiresToken: Bool { access.requiresToken }
 
-    /// Decides from the head alone whether an admin API request is admitted, so that the body of a rejected request
-    /// need not be read.
     package func checkAdmission(_ head: AdminRequest) -> AdminRequestReader.Admission {
-        do throws(ParsedAdminOperation.Rejection) {
-            guard let principal = try access.admit(head, at: .now()).principal else { return .publicEndpoint }
-            return principal.grant.role == .preview ? .preview : .authenticated
-        } catch {
-            log.recordRefusal(of: head, error.response)
-            return .refused(error.response)
-        }
+        access.checkAdmission(head, log)
     }
+
+    package func liveSnapshot() -> EventStreamClusterSnapshot? { services.live() }
 
     /// Handles an admin API request and calls `respond` exactly once, either synchronously or later on another thread.
     package func handle(_ request: AdminRequest, respond: @escaping @Sendable (AdminResponse) -> Void) {

@@ -61,6 +61,16 @@ package struct AdminAccessControl: Sendable {
         return Admission(operation: operation, parameters: parameters, principal: principal)
     }
 
+    func checkAdmission(_ head: AdminRequest, _ log: AdminRequestLog) -> AdminRequestReader.Admission {
+        do throws(Rejection) {
+            guard let principal = try admit(head, at: .now()).principal else { return .publicEndpoint }
+            return principal.grant.role == .preview ? .preview : .authenticated
+        } catch {
+            log.recordRefusal(of: head, error.response)
+            return .refused(error.response)
+        }
+    }
+
     private func isOpen(_ operation: AdminOperation, to request: AdminRequest) -> Bool {
         if requiresToken { return operation.isPublic }
         if request.isFromOwner { return false }

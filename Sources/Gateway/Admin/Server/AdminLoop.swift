@@ -28,7 +28,7 @@ final class AdminLoop: @unchecked Sendable {
 
     private let listener: AdminListener
     private let mailbox: Mailbox<Event>
-    private let handler: AdminHandler
+    private let handler: any AdminRequestHandler
     private let tls: AdminServerTLS?
     private let notificationPending: CoalescingFlag
     private let poller: Poller
@@ -42,7 +42,7 @@ final class AdminLoop: @unchecked Sendable {
     private var streams = EventStreamSubscribers()
 
     init(
-        listener: AdminListener, mailbox: Mailbox<Event>, handler: AdminHandler, tls: AdminServerTLS?,
+        listener: AdminListener, mailbox: Mailbox<Event>, handler: any AdminRequestHandler, tls: AdminServerTLS?,
         notificationPending: CoalescingFlag
     ) throws(SystemError) {
         self.listener = listener
@@ -194,8 +194,7 @@ final class AdminLoop: @unchecked Sendable {
             return connection.respond(problem, at: now)
         }
         connection.startStream(response, at: now)
-        guard connection.isStreaming else { return }
-        let view = handler.services.live()
+        guard connection.isStreaming, let view = handler.liveSnapshot() else { return }
         // Publish pending changes to the existing event stream subscribers first, so that they and the new subscriber
         // continue from the same view of the cluster.
         publish(view, at: now)
@@ -209,7 +208,7 @@ final class AdminLoop: @unchecked Sendable {
             // A stream ends when its token expires or is revoked.
             if let head = connections[token]?.latestHead, case .refused = handler.checkAdmission(head) { close(token) }
         }
-        publish(handler.services.live(), at: now)
+        if let view = handler.liveSnapshot() { publish(view, at: now) }
     }
 
     private func publish(_ view: EventStreamClusterSnapshot, at now: Instant) {

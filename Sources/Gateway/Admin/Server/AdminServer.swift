@@ -18,7 +18,7 @@ package final class AdminServer: Sendable {
     /// token or a certificate. If `tls` is given, the server takes ownership of it.
     package init(
         _ endpoint: AdminAddress, permissions: AdminSocketPermissions = .standard, inheriting inherited: Int32? = nil,
-        handler: AdminHandler, tls: sending AdminServerTLS? = nil
+        handler: any AdminRequestHandler, tls: sending AdminServerTLS? = nil
     ) throws(AdminServerError) {
         guard endpoint.isLocal || handler.requiresToken || tls?.requiresClientCertificate == true else {
             throw .reachableFromOutside(endpoint)

@@ -35,12 +35,11 @@ struct MachineAddressMonitor {
         let isPresent = present.contains { $0.address == address }
         hadRaftAddress = hadRaftAddress || isPresent
         guard hadRaftAddress, !isPresent else { return [] }
-        let remedy = node.peers.isEmpty ? "run `gwnode join HOST TOKEN --rejoin` on it" : "replace this member"
         return [
             ClusterProblem(
                 Self.subjectPrefix + "own address", .degraded,
                 summary: "its machine no longer has the address \(address)",
-                effect: "the other nodes cannot reach it; restore that address, or \(remedy)",
+                effect: "the other nodes cannot reach it; restore that address, or \(node.renumberingAdvice)",
                 command: "ip -brief address", since: .now())
         ]
     }

@@ -29,17 +29,17 @@ struct AdminListeners: Sendable {
         }
     }
 
+    /// - Parameter openSocket: The local listener, if `StartupWait` has opened it.
     init(
         _ node: NodeConfiguration, _ credentials: Credentials, inheriting inherited: InheritedNodeState?,
-        _ services: any AdminServices
+        openSocket: Int32?, _ services: any AdminServices
     ) throws(StartupError) {
-        let names = Set(["localhost", node.node.name] + node.peers.compactMap(\.admin.host))
-        let handler = AdminHandler(services: services, allowedHosts: names, token: credentials.token)
+        let handler = AdminHandler(services: services, allowedHosts: node.adminHostNames, token: credentials.token)
         remoteCertificate = credentials.remoteCertificate
         let mutualTLS = try Self.mutualTLS(node)
         do throws(AdminServerError) {
             local = try AdminServer(
-                node.admin, permissions: node.adminSocket, inheriting: inherited?.admin, handler: handler,
+                node.admin, permissions: node.adminSocket, inheriting: inherited?.admin ?? openSocket, handler: handler,
                 tls: mutualTLS)
             if let address = node.remoteAdmin?.address, let certificate = credentials.remoteCertificate {
                 remote = try AdminServer(
@@ -48,6 +48,21 @@ struct AdminListeners: Sendable {
             } else {
                 remote = nil
             }
+        } catch {
+            throw StartupError("\(error)")
+        }
+    }
+
+    /// Starts the local server of a node that cannot start yet.
+    static func waitingServer(_ node: NodeConfiguration, problem: @escaping @Sendable () -> ClusterProblem)
+        throws(StartupError) -> AdminServer
+    {
+        let handler: WaitingNodeHandler = WaitingNodeHandler(
+            cluster: node.cluster, allowedHosts: node.adminHostNames, token: try Credentials(node).token,
+            problem: problem)
+        let mutualTLS = try mutualTLS(node)
+        do throws(AdminServerError) {
+            return try AdminServer(node.admin, permissions: node.adminSocket, handler: handler, tls: mutualTLS)
         } catch {
             throw StartupError("\(error)")
         }
@@ -75,6 +90,8 @@ struct AdminListeners: Sendable {
 }
 
 extension NodeConfiguration {
+    fileprivate var adminHostNames: Set<String> { Set(["localhost", node.name] + peers.compactMap(\.admin.host)) }
+
     fileprivate var remoteAdminCertificate: TLSServerSettings.CertificateFiles? {
         guard let remoteAdmin else { return nil }
         if let chain = remoteAdmin.certificate, let key = remoteAdmin.key { return .init(certificate: chain, key: key) }

@@ -53,8 +53,23 @@ def a_clone_without_its_address_does_not_start(original: Machine) -> None:
     """It could bind to the address, and would pass for the original once that comes."""
     on(CLONE, f"ip address del {original.address}/24 dev eth0")
     clone, log = boot_clone(original, "early")
-    check("a clone without its address fails", holds=clone.wait(TIMEOUT) == 1 and "--rejoin" in log.read_text())
+    wait_for("the clone's advice", lambda: "--rejoin" in log.read_text())
     on(CLONE, f"ip address add {original.address}/24 dev eth0")
+    check("a clone that gets its address later refuses to start", holds=clone.wait(TIMEOUT) == REFUSED)
+
+
+def a_node_waits_for_its_address(machines: list[Machine]) -> None:
+    late = machines[2]
+    late.stop()
+    on(late.name, f"ip address del {late.address}/24 dev eth0")
+    late.start()
+    status = late.status()
+    problems = [problem["what"] for problem in status["problems"]]
+    expected = [f"{late.name} is waiting for its address {late.address}"]
+    check("a node without its address says so", holds=not status["isHealthy"] and problems == expected)
+    check("it tells other commands too", holds=expected[0] in late.execute("config", "show").stderr)
+    on(late.name, f"ip address add {late.address}/24 dev eth0")
+    wait_until_healthy(machines)
 
 
 def a_node_that_reaches_clients_does_not_wait(original: Machine) -> None:
@@ -102,6 +117,7 @@ def main() -> None:
     a_clone_without_its_address_does_not_start(others[0])
     a_node_that_reaches_clients_does_not_wait(others[0])
     a_machine_may_get_another_network_card(machines)
+    a_node_waits_for_its_address(machines)
     for machine in machines:
         machine.exits.check()
 

@@ -67,6 +67,7 @@ extension ClusterStatusInputs {
             // its `NodeVitals` and in its `NodeReport`.
             finding.upstream != nil || !reported.contains { group in group.problem.summary.contains(finding.summary) }
         }
+        findings += reachFindings(in: status)
         if let unconfirmed = unconfirmedViewFinding(in: status) {
             findings = findings.map { $0.subject == ClusterProblemEvaluator.quorumSubject ? unconfirmed : $0 }
         }

@@ -89,6 +89,10 @@ package struct NodeVitals: Equatable, Sendable {
     package var stoppingFor: Nanoseconds?
     /// The number of leadership transfers after which this process was still the leader.
     package var failedTransfers: UInt64 = 0
+    /// The upstreams of which no backend has passed a check since the node was restarted.
+    package var upstreamsUnreachedSinceStart: Set<String> = []
+    /// Whether the node is being upgraded in place, so that it may fall silent and still serve clients.
+    package var isUpgrading: Bool = false
 
     package var ownsForwardedConnections: Bool { forwarding?.ownedConnections ?? 0 > 0 }
 
@@ -158,6 +162,8 @@ package struct NodeVitals: Equatable, Sendable {
         case nodeFile = 195
         case stoppingFor = 197
         case failedTransfers = 198
+        case upstreamsUnreachedSinceStart = 205
+        case isUpgrading = 206
     }
 
     package func encoded(at now: Instant = .now(), wallTime: WallTime? = nil) -> [UInt8] {
@@ -219,6 +225,11 @@ package struct NodeVitals: Equatable, Sendable {
         if let load { write(.load, load.write) }
         if let stoppingFor { write(.stoppingFor) { $0.write(stoppingFor.count) } }
         if failedTransfers != 0 { write(.failedTransfers) { $0.write(failedTransfers) } }
+        if !upstreamsUnreachedSinceStart.isEmpty {
+            let names: ArraySlice<String> = upstreamsUnreachedSinceStart.sorted().prefix(Self.maxPartLength)
+            write(.upstreamsUnreachedSinceStart) { $0.write(list: names) { $0.write($1) } }
+        }
+        if isUpgrading { write(.isUpgrading) { $0.write(true) } }
         if let longLease { write(.longLease, longLease.write) }
         writeInParts(.activeRequests, Array(activeRequests.prefix(Self.maxBackends))) { writer, entry in
             writer.write(entry.key)
@@ -300,6 +311,13 @@ package struct NodeVitals: Equatable, Sendable {
             case .load: load = try NodeLoad(from: &attribute)
             case .stoppingFor: stoppingFor = Nanoseconds(try attribute.read(UInt64.self))
             case .failedTransfers: failedTransfers = try attribute.read()
+            case .upstreamsUnreachedSinceStart:
+                upstreamsUnreachedSinceStart = Set(
+                    try attribute.readList("unreached upstreams", limit: Self.maxPartLength) {
+                        reader throws(BinaryDecodingError) in
+                        try reader.readString("upstream", limit: GatewayLimits.nameBytes)
+                    })
+            case .isUpgrading: isUpgrading = try attribute.readBool("is upgrading")
             case .longLease: longLease = try LongLeaseStatus(from: &attribute)
             case .activeRequests:
                 let counts = try attribute.readList("active requests", limit: Self.maxPartLength) {

@@ -63,6 +63,7 @@ package final class DataPlaneController {
     private var challengeRoutes = ACMEChallengeRoutes()
     /// Whether this node's replicated verdicts may date from before a reboot.
     private var hasRestarted = true
+    private let hasServedBefore: Bool
     private var quorumDeadline = Instant.zero
     /// The log index up to which the workers have been given all changes.
     private(set) var inForceThrough = LogIndex.zero
@@ -89,6 +90,7 @@ package final class DataPlaneController {
         self.publishTable = publishTable
         self.configureVirtualIP = configureVirtualIP
         self.onConfigurationAdopted = onConfigurationAdopted
+        hasServedBefore = LastKnownConfiguration(dataDirectory: node.dataDirectory).exists
         loader = ServedConfigurationLoader(node, dataPlane)
         secrets = SecretController(dataPlane)
         listeners = ClientListenerController(workers, dataPlane.vitals)
@@ -116,6 +118,9 @@ package final class DataPlaneController {
 
     func record(_ verdict: HealthVerdict, on backend: BackendKey) {
         dataPlane.withState { $0.verdicts[backend] = verdict }
+        if verdict.status == .up {
+            dataPlane.vitals.update { $0.upstreamsUnreachedSinceStart.subtract([backend.upstream]) }
+        }
         names.handleHealthChange()
         markOutdated(.health)
     }
@@ -270,6 +275,7 @@ package final class DataPlaneController {
             node.isWitness
             ? [] : configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy, programs: node.checkPrograms)
         let needingFreshPass = hasRestarted ? configuration.neededUpstreams : []
+        updateUnreachedUpstreams(checked: Set(targets.map(\.backend.upstream)))
         hasRestarted = false
         for index in targets.indices where !needingFreshPass.contains(targets[index].backend.upstream) {
             targets[index].wasUp = view.state.backends[targets[index].backend]?.verdict(of: node.node.id)?.status == .up
@@ -284,6 +290,13 @@ package final class DataPlaneController {
         prober.setTargets(targets)
         checkPrograms.adopt(configuration)
         onConfigurationAdopted(configuration)
+    }
+
+    private func updateUnreachedUpstreams(checked: Set<String>) {
+        dataPlane.vitals.update { [hasOldVerdicts = hasRestarted && hasServedBefore] vitals in
+            vitals.upstreamsUnreachedSinceStart =
+                hasOldVerdicts ? checked : vitals.upstreamsUnreachedSinceStart.intersection(checked)
+        }
     }
 
     static func machineAddresses() -> Set<IPAddress> {

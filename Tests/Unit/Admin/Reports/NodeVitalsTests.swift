@@ -38,6 +38,7 @@ import VirtualIP
         vitals.cacheSecret = .random()
         vitals.canHoldAddresses = false
         vitals.failedTransfers = 2
+        (vitals.upstreamsUnreachedSinceStart, vitals.isUpgrading) = (["app", "api"], true)
         #expect(try NodeVitals(decoding: vitals.encoded()) == vitals)
     }
 

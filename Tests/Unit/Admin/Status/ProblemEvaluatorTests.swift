@@ -38,6 +38,42 @@ import VirtualIP
 
     @Test func healthyClusterHasNoProblems() { #expect(Self.healthy.currentProblems().all == []) }
 
+    private func fail(_ backends: [BackendKey], on node: UInt64, _ sources: inout ClusterStatusInputs) {
+        for reporter in UInt64(1)...3 {
+            let changes: [HealthReportChange.Change] = [Self.first, Self.second].map { backend in
+                let isDown: Bool = reporter == node && backends.contains(backend)
+                return .init(backend, HealthVerdict(isDown ? .down : .up, reason: isDown ? "connect refused" : "ok"))
+            }
+            _ = sources.state.apply(
+                .reportHealth(HealthReportChange(node: NodeID(reporter), changes: changes, at: .now())))
+        }
+    }
+
+    @Test func aHolderThatReachesNoBackendIsAnOutageAtOnce() {
+        var sources: ClusterStatusInputs = Self.healthy
+        fail([Self.first, Self.second], on: 3, &sources)
+        #expect(sources.currentProblems().all == [], "a standby reports that itself, once it has lasted")
+        fail([Self.first], on: 1, &sources)
+        #expect(sources.currentProblems().all == [], "the other backend serves")
+        fail([Self.first, Self.second], on: 1, &sources)
+        let problems: [ClusterProblem] = sources.currentProblems().all
+        #expect(problems.map(\.summary) == ["the holder gw1 reaches no backend of app"])
+        #expect(problems.map(\.severity) == [.outage])
+        sources.lastReports[NodeID(1)]?.vitals.servingLastResorts = [BackendFingerprint(Self.second)]
+        #expect(sources.currentProblems().all == [], "only its checks fail")
+    }
+
+    @Test func verdictsFromBeforeTheStartOfAllNodesAreNotHealthy() {
+        var sources: ClusterStatusInputs = Self.healthy
+        sources.localVitals.upstreamsUnreachedSinceStart = ["app"]
+        sources.lastReports[NodeID(1)]?.vitals.upstreamsUnreachedSinceStart = ["app"]
+        #expect(sources.currentProblems().all == [], "gw3 has reached it")
+        sources.lastReports[NodeID(3)]?.vitals.upstreamsUnreachedSinceStart = ["app"]
+        #expect(ClusterHealth(sources.document()).condition == .degraded)
+        #expect(
+            sources.currentProblems().all.map(\.summary) == ["no node has reached a backend of app since its start"])
+    }
+
     @Test func drainingAllGatewaysIsAProblem() {
         var status = Self.healthy.document()
         for index in status.nodes.indices {

@@ -76,9 +76,10 @@ package final class GatewayNode: Sendable {
         proxy.peerCacheServer = try? TLSServerContext(cacheSecret)
         let dataPlane = DataPlaneState(
             roundRobinOffset: Int(configuration.node.id.number) - 1, workers: proxy.workers)
-        dataPlane.vitals.update { [hasPeerCache = proxy.peerCacheServer != nil] in
+        dataPlane.vitals.update { [hasPeerCache = proxy.peerCacheServer != nil, isUpgrade = oldProcess != nil] in
             ($0.isWitness, $0.timing) = (configuration.isWitness, configuration.timing.rawValue)
             $0.nodeFile = absolutePath(path)
+            $0.isUpgrading = isUpgrade
             // Version 0.4.0 would send keys unsealed to a node that adopts TLS without a public key.
             $0.sessionKey = dataPlane.sessionKeyring.publicKey(at: .now())
             $0.adoptsTLS = TLSRecordLayer.forThisMachine == .gwnode && $0.sessionKey != nil
@@ -154,7 +155,9 @@ package final class GatewayNode: Sendable {
             configuration: configuration, configPath: path, seed: seed, isUpgrade: inherited != nil, events: events,
             view: view, dataPlane: dataPlane, workers: workers, prober: prober, names: names, raft: raft, mover: mover,
             exclusiveAddresses: exclusiveAddresses, limits: limits, hosts: hosts, requests: requests, probes: probes,
-            confirmations: ChangeConfirmationController(of: configuration.node.id) { events.post(.confirmation) },
+            confirmations: ChangeConfirmationController(of: configuration, isTakingOver: inherited != nil) {
+                events.post(.confirmation)
+            },
             descriptorStore: migrationSetup.descriptorStore,
             crashes: CrashFile(dataDirectory: configuration.dataDirectory), addressProblems: addressProblems
         ) { peers in
@@ -388,6 +391,8 @@ package final class GatewayNode: Sendable {
     }
 
     private func confirmUpgrade(to oldProcess: UpgradePredecessorProcess) {
+        announce(isUpgrading: false)
+        context.confirmations.didTakeOver()
         oldProcess.confirm()
         isProvenFlag.store(true, ordering: .releasing)
     }

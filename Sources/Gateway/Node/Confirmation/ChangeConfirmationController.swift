@@ -1,4 +1,5 @@
 import Admin
+import Model
 import Posix
 import Raft
 import State
@@ -12,10 +13,14 @@ final class ChangeConfirmationController: Sendable {
 
     private let state: Lock<(changes: UnconfirmedChanges<Completion>, isStopped: Bool)>
     private let localIndex: Atomic<UInt64> = Atomic(0)
+    private let localName: String
     private let wake: @Sendable () -> Void
 
-    init(of localID: NodeID, wake: @escaping @Sendable () -> Void) {
-        state = Lock((UnconfirmedChanges(of: localID), false))
+    init(of node: NodeConfiguration, isTakingOver: Bool, wake: @escaping @Sendable () -> Void) {
+        var changes: UnconfirmedChanges<Completion> = UnconfirmedChanges(of: node.node.id)
+        changes.isTakingOver = isTakingOver
+        state = Lock((changes, false))
+        localName = node.node.name
         self.wake = wake
     }
 
@@ -26,12 +31,12 @@ final class ChangeConfirmationController: Sendable {
 
     func wait(for index: LogIndex, in view: ClusterStateView?, _ completion: @escaping Completion) {
         let now = Instant.now()
-        let peers: [NodeID] = view?.reachable(at: now) ?? []
+        let peers: ServingPeers = view.map { ServingPeers($0, at: now) } ?? ServingPeers(reachable: [], present: [])
         let isStopped = state.withLock { state in
             if !state.isStopped { state.changes.add(completion, for: index, on: peers, at: now) }
             return state.isStopped
         }
-        if isStopped { completion([]) } else { wake() }
+        if isStopped { completion([localName]) } else { wake() }
     }
 
     func handle(_ message: ChangeConfirmation, from peer: NodeID) {
@@ -39,22 +44,30 @@ final class ChangeConfirmationController: Sendable {
         wake()
     }
 
+    /// Call this once the old process of an upgrade has handed its clients over.
+    func didTakeOver() {
+        state.withLock { $0.changes.isTakingOver = false }
+        wake()
+    }
+
     func update(inForceThrough index: LogIndex, _ context: NodeContext) {
         localIndex.store(index.number, ordering: .releasing)
-        guard isAwaited, let view = context.view.current else { return }
-        let result = state.withLock { $0.changes.turn(inForceThrough: index, connected: view.connected, at: .now()) }
+        if isAwaited { turn(context, at: .now()) }
+    }
+
+    /// The changes are committed, so a node that stops or is replaced reports their success, with the nodes that lag.
+    func stop(_ context: NodeContext) {
+        state.withLock { $0.isStopped = true }
+        turn(context, at: .distantFuture)
+    }
+
+    private func turn(_ context: NodeContext, at time: Instant) {
+        guard let view = context.view.current else { return }
+        let (index, peers): (LogIndex, ServingPeers) = (inForceThrough, ServingPeers(view, at: .now()))
+        let result = state.withLock { $0.changes.turn(inForceThrough: index, peers: peers, at: time) }
         for (message, peer) in result.messages { context.raft.send(peerMessage: message.encoded(), to: peer) }
         for (completion, lagging) in result.finished {
             completion(lagging.compactMap { MemberDirectory(of: view, context.configuration)[$0]?.name })
         }
-    }
-
-    /// The changes are committed, so a node that stops still reports their success.
-    func stop() {
-        let result = state.withLock { state in
-            state.isStopped = true
-            return state.changes.turn(inForceThrough: .zero, connected: [], at: .distantFuture)
-        }
-        for (completion, _) in result.finished { completion([]) }
     }
 }

@@ -16,19 +16,20 @@ package struct UnconfirmedChanges<Waiter: Sendable>: Sendable {
     private static var retryInterval: Nanoseconds { .milliseconds(200) }
 
     private let localID: NodeID
-    private var waiting: [(waiter: Waiter, index: LogIndex, peers: [NodeID], deadline: Instant)] = []
+    private var waiting: [(waiter: Waiter, index: LogIndex, peers: Set<NodeID>, deadline: Instant)] = []
     private var inForce: [NodeID: LogIndex] = [:]
     private var sentRequests: [NodeID: (index: LogIndex, at: Instant)] = [:]
     private var receivedRequests: [NodeID: LogIndex] = [:]
+    /// Whether the old process of an upgrade may still serve clients with its routing table, which no longer changes.
+    package var isTakingOver: Bool = false
 
     package init(of localID: NodeID) { self.localID = localID }
 
     /// Whether this node or a peer waits for a change.
     package var isAwaited: Bool { !waiting.isEmpty || !receivedRequests.isEmpty }
 
-    /// - Parameter peers: The peers that are reachable now. Later on, a large change can delay their reports.
-    package mutating func add(_ waiter: Waiter, for index: LogIndex, on peers: [NodeID], at now: Instant) {
-        waiting.append((waiter, index, peers, now + Self.timeout))
+    package mutating func add(_ waiter: Waiter, for index: LogIndex, on peers: ServingPeers, at now: Instant) {
+        waiting.append((waiter, index, Set(peers.reachable), now + Self.timeout))
     }
 
     package mutating func handle(_ message: ChangeConfirmation, from peer: NodeID) {
@@ -38,17 +39,20 @@ package struct UnconfirmedChanges<Waiter: Sendable>: Sendable {
         }
     }
 
-    /// - Parameter local: The index up to which changes are in force on this node.
-    package mutating func turn(inForceThrough local: LogIndex, connected: [NodeID], at now: Instant) -> Result {
+    /// - Parameter served: The index up to which changes are in force in this process.
+    package mutating func turn(inForceThrough served: LogIndex, peers: ServingPeers, at now: Instant) -> Result {
         var result = Result()
+        let local: LogIndex = isTakingOver ? .zero : served
         inForce[localID] = local
         for (peer, index) in receivedRequests where index <= local {
             result.messages.append((.reply(local), peer))
             receivedRequests[peer] = nil
         }
+        // A process that has just taken over hears from its peers only after it has accepted changes.
+        for position in waiting.indices { waiting[position].peers.formUnion(peers.reachable) }
         var needed: [NodeID: LogIndex] = [:]
         waiting = waiting.filter { change in
-            let lagging = ([localID] + change.peers.filter(connected.contains)).filter {
+            let lagging = ([localID] + change.peers.filter(peers.present.contains).sorted()).filter {
                 inForce[$0] ?? .zero < change.index
             }
             guard lagging.isEmpty || now >= change.deadline else {

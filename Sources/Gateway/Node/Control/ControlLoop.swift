@@ -138,7 +138,7 @@ final class ControlLoop {
                 case .reloadCertificates(let accepts): dataPlane.reloadCertificates(acceptsRegressions: accepts)
                 case .stop:
                     scaling.stop()
-                    context.confirmations.stop()
+                    context.confirmations.stop(context)
                     return dataPlane.stop()
                 }
             }

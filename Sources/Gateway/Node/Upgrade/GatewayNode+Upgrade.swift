@@ -112,6 +112,7 @@ extension GatewayNode {
         case .aborted(let reason):
             Log.error(
                 "upgrade: canceled, this process keeps running: \(reason)", [.event("upgrade-failed"), .reason(reason)])
+            announce(isUpgrading: false)
             releaseReservation()
             done(.failure(.upgrade("upgrade canceled, version \(gwnodeVersion) keeps running: \(reason)")))
         case .failed(let reason):
@@ -182,6 +183,13 @@ extension GatewayNode {
             state = next
             return nil
         }
+    }
+
+    /// This thread tells the peers itself, because consensus could stop before the control thread has run.
+    func announce(isUpgrading: Bool) {
+        dataPlane.vitals.update { $0.isUpgrading = isUpgrading }
+        let message: [UInt8] = dataPlane.vitals.current.encoded(wallTime: .now())
+        for peer in view.current?.connected ?? [] { raft.send(peerMessage: message, to: peer) }
     }
 
     private func releaseReservation() {

@@ -201,6 +201,7 @@ final class UpgradeDriver {
     private func requestLongLease() {
         node.mover.request { $0.isUpgrading = true }
         announceToForwarders()
+        node.announce(isUpgrading: true)
         node.raft.requestLongLease()
         let deadline = Instant.now() + (node.timing.longLeaseDuration - Self.minRemainingGrant)
         while Instant.now() < deadline {

@@ -7,13 +7,14 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from pathlib import Path
 
 import crowds
 import errands
 from databases import Databases
 from day import Day, Scenario
 from lab.machines import Machine
-from lab.network import CLIENT, VIP, on
+from lab.network import CLIENT, VIP, on, pids
 from lab.troubles import Trouble, any_of, disks, links, processes, repeated, storms
 from servers import WORKERS, Server
 from visitors import STREAMS
@@ -37,7 +38,7 @@ def scenario(  # noqa: PLR0913
 ) -> Callable[[Script], None]:
     def add(script: Script) -> None:
         name = script.__name__.replace("_", "-")
-        SCENARIOS[name] = Scenario(name, group, script, setup, (peer,), seconds, patience, is_heavy)
+        SCENARIOS[name] = Scenario(name, name, group, script, setup, (peer,), seconds, patience, is_heavy)
 
     return add
 
@@ -48,10 +49,13 @@ def with_each_server(
     """Adds a scenario to the group of each application server, with both peers."""
 
     def add(script: Script) -> None:
+        family = script.__name__.replace("_", "-")
         for server in (Server.PHP, Server.GUNICORN, Server.UWSGI):
-            name = f"{server}-{script.__name__.replace('_', '-')}"
+            name = f"{server}-{family}"
             own_setup, peers = replace(setup, server=server), ("haproxy", "nginx")
-            SCENARIOS[name] = Scenario(name, server, script, own_setup, peers, seconds, patience, is_heavy=False)
+            SCENARIOS[name] = Scenario(
+                name, family, server, script, own_setup, peers, seconds, patience, is_heavy=False
+            )
 
     return add
 
@@ -76,6 +80,29 @@ def blackout(day: Day) -> list[Trouble]:
     losses = [day.side.powered_off(machine) for machine in (day.holder(), *day.standbys())]
     day.cause(*losses)
     return losses
+
+
+def spoil_disks(day: Day, trouble: Trouble) -> None:
+    """A change makes each side write, and there is time to notice that it cannot."""
+    day.cause(trouble)
+    day.side.change()
+    time.sleep(3)
+
+
+def snapshot_of(machine: Machine) -> Path:
+    return machine.folder / f"{machine}-snapshot"
+
+
+def take_snapshot(machine: Machine) -> None:
+    on(None, f"cp -a {machine.disk} {snapshot_of(machine)}")
+
+
+def return_to_snapshots(day: Day) -> None:
+    losses = blackout(day)
+    for machine in day.machines:
+        on(None, f"find {machine.disk} -mindepth 1 -delete")
+        on(None, f"cp -a {snapshot_of(machine)}/. {machine.disk}")
+    day.repair(*losses)
 
 
 def without_interface(machine: Machine) -> Trouble:
@@ -536,20 +563,41 @@ def cold_start_on_slow_disks(day: Day) -> None:
     day.repair(*blackout(day))
 
 
+@scenario("recovery", Setup(bad_storage=True), seconds=12)
+def cold_start_on_read_only_disks(day: Day) -> None:
+    spoil_disks(day, day.website.storage.read_only())
+    day.repair(*blackout(day))
+
+
+@scenario("recovery", Setup(bad_storage=True), seconds=12)
+def cold_start_on_frozen_disks(day: Day) -> None:
+    spoil_disks(day, day.website.storage.frozen())
+    day.repair(*blackout(day))
+
+
 @scenario("recovery")
 def machines_return_to_snapshots(day: Day) -> None:
     """A backup has stopped one machine after the other, so their snapshots differ in age."""
-    snapshots = {machine: day.website.folder / f"{machine}-snapshot" for machine in day.machines}
-    for machine, snapshot in snapshots.items():
+    for machine in day.machines:
         stop = day.side.stopped(machine)
-        on(None, f"cp -a {machine.disk} {snapshot}")
+        take_snapshot(machine)
         stop.repair()
         time.sleep(2)
-    losses = blackout(day)
-    for machine, snapshot in snapshots.items():
-        on(None, f"find {machine.disk} -mindepth 1 -delete")
-        on(None, f"cp -a {snapshot}/. {machine.disk}")
-    day.repair(*losses)
+    return_to_snapshots(day)
+
+
+@scenario("recovery", seconds=14)
+def machines_return_to_live_snapshots(day: Day) -> None:
+    """A backup pauses one running machine after the other. The first snapshot lacks a change that the others have."""
+    for machine in day.machines:
+        pause = processes.frozen(pids(machine.name))
+        take_snapshot(machine)
+        day.cause_for(0.2, pause)
+        time.sleep(1)
+        if machine is day.machines[0]:
+            day.side.change()
+        time.sleep(1)
+    return_to_snapshots(day)
 
 
 @scenario("recovery", Setup(http_checks=True, sorry_server=True), seconds=6)
@@ -594,6 +642,42 @@ def holder_dies_on_slow_disks(day: Day) -> None:
     day.cause(day.website.storage.slow(seconds=0.7))
     day.side.change()
     time.sleep(4)
+    day.expect_failover()
+    day.cause(day.side.powered_off(day.holder()))
+
+
+@scenario("pairs", Setup(bad_storage=True), seconds=12)
+def holder_dies_on_read_only_disks(day: Day) -> None:
+    spoil_disks(day, day.website.storage.read_only())
+    day.expect_failover()
+    day.cause(day.side.powered_off(day.holder()))
+
+
+@scenario("pairs", Setup(bad_storage=True), seconds=12)
+def holder_dies_on_frozen_disks(day: Day) -> None:
+    spoil_disks(day, day.website.storage.frozen())
+    day.expect_failover()
+    day.cause(day.side.powered_off(day.holder()))
+
+
+@scenario("pairs", Setup(bad_storage=True), seconds=12)
+def proxy_crashes_on_read_only_disks(day: Day) -> None:
+    spoil_disks(day, day.website.storage.read_only())
+    day.expect_failover()
+    day.cause(day.side.crashed(day.holder()))
+
+
+@scenario("pairs", Setup(bad_storage=True), seconds=12)
+def proxy_crashes_on_frozen_disks(day: Day) -> None:
+    spoil_disks(day, day.website.storage.frozen())
+    day.expect_failover()
+    day.cause(day.side.crashed(day.holder()))
+
+
+@scenario("pairs", seconds=12)
+def holder_dies_in_maintenance(day: Day) -> None:
+    day.cause(day.side.stopped(day.standbys()[0]))
+    time.sleep(3)
     day.expect_failover()
     day.cause(day.side.powered_off(day.holder()))
 

@@ -35,6 +35,8 @@ LONGEST_RECOVERY_SECONDS = 12
 @dataclass(frozen=True)
 class Scenario:
     name: str
+    family: str
+    """The rows of one script with different servers share this name, and count as one scenario."""
     group: str
     script: Callable[["Day"], object]
     setup: Setup
@@ -44,10 +46,6 @@ class Scenario:
     """How long clients wait for a response, or for the next part of a stream."""
     is_heavy: bool
     """It needs the processors to itself."""
-
-    @property
-    def sides(self) -> tuple[str, ...]:
-        return ("gwnode", *self.peers)
 
 
 class Day:

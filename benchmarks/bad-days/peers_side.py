@@ -1,4 +1,4 @@
-"""keepalived with HAProxy or nginx: Debian's settings, and what the usual tutorial adds."""
+"""keepalived with HAProxy or nginx: Debian's settings, and what the usual tutorial adds, or else tuned."""
 
 import signal
 import socket
@@ -12,6 +12,7 @@ from lab.machines import Machine
 from lab.network import VIP, addresses_of, on
 from lab.process import send_signal, stop
 from lab.waiting import wait_for
+from runs import TUNED_SIDE
 from servers import PHP_ROOT, Server
 from side import Side
 from website import SECOND_VIP, Backend, Website
@@ -19,20 +20,35 @@ from website import SECOND_VIP, Backend, Website
 if TYPE_CHECKING:
     import subprocess
 
+# gwnode's lease has a real-time thread too. The kernel would kill one that exceeds keepalived's default limit of 10 ms.
+TUNED_KEEPALIVED = """vrrp_version 3
+    vrrp_rt_priority 10
+    vrrp_rlimit_rttime 1000000"""
+# After Debian's connect timeout of 5 s, a retry would come too late for the clients.
+TUNED_HAPROXY = """default-server inter 1s fall 2
+    retry-on all-retryable-errors
+    option redispatch 1
+    timeout connect 1s"""
+DEFAULT_HAPROXY = """option redispatch
+    timeout connect 5s"""
 
-def keepalived_file(website: Website, machine: Machine, tracking_script: Path) -> str:
+
+def keepalived_file(website: Website, machine: Machine, tracking_script: Path, *, is_tuned: bool) -> str:
     return f"""global_defs {{
     script_user root
+    {TUNED_KEEPALIVED if is_tuned else ""}
 }}
 vrrp_script proxy {{
     script "{tracking_script}"
-    interval 2
+    interval {1 if is_tuned else 2}
+    timeout 2
 }}
 vrrp_instance address {{
     state {"MASTER" if machine.number == 1 else "BACKUP"}
     interface eth0
     virtual_router_id 51
     priority {200 - 50 * machine.number}
+    advert_int {0.1 if is_tuned else 1}
     virtual_ipaddress {{
         {VIP}
         {f"{SECOND_VIP} dev eth1" if website.setup.second_address else ""}
@@ -57,7 +73,7 @@ def database_section(website: Website, kind: Databases) -> str:
     return "\n    ".join(lines)
 
 
-def haproxy_file(website: Website, machine: Machine, pem: Path, extra_paths: list[str]) -> str:
+def haproxy_file(website: Website, machine: Machine, pem: Path, extra_paths: list[str], *, is_tuned: bool) -> str:
     setup = website.setup
     is_php = setup.server is Server.PHP
     protocol = "proto fcgi" if is_php else ""
@@ -75,6 +91,9 @@ def haproxy_file(website: Website, machine: Machine, pem: Path, extra_paths: lis
         app.append("cookie SERVER insert indirect nocache")
     if setup.compression:
         app.append("compression algo gzip")
+    if is_tuned:
+        # HAProxy's manual warns against repeating these, and gwnode does not repeat them either.
+        app.append("http-request disable-l7-retry if METH_POST")
     app_lines = "\n    ".join(app)
     return f"""global
     stats socket {admin_socket(machine)} level admin
@@ -82,8 +101,7 @@ def haproxy_file(website: Website, machine: Machine, pem: Path, extra_paths: lis
 defaults
     mode http
     balance roundrobin
-    option redispatch
-    timeout connect 5s
+    {TUNED_HAPROXY if is_tuned else DEFAULT_HAPROXY}
     timeout client 50s
     timeout server 50s
 fcgi-app php
@@ -169,9 +187,9 @@ http {{
 
 
 class PeersSide(Side):
-    def __init__(self, website: Website, program: str) -> None:
+    def __init__(self, website: Website, name: str) -> None:
         super().__init__(website)
-        self.program = program
+        self.program, self.is_tuned = ("haproxy", True) if name == TUNED_SIDE else (name, False)
         self.pem = website.certificate.bundle()
         self.proxies: dict[Machine, subprocess.Popen[bytes]] = {}
         self.keepaliveds: dict[Machine, subprocess.Popen[bytes]] = {}
@@ -183,7 +201,7 @@ class PeersSide(Side):
         if self.program == "nginx":
             text = nginx_file(self.website, machine, extra_paths)
         else:
-            text = haproxy_file(self.website, machine, self.pem, extra_paths)
+            text = haproxy_file(self.website, machine, self.pem, extra_paths, is_tuned=self.is_tuned)
         self.file(machine, self.program).write_text(text)
 
     def install(self) -> None:
@@ -193,7 +211,8 @@ class PeersSide(Side):
         script.chmod(0o700)
         for machine in self.machines:
             self.write_proxy_file(machine, [])
-            self.file(machine, "keepalived").write_text(keepalived_file(self.website, machine, script))
+            settings = keepalived_file(self.website, machine, script, is_tuned=self.is_tuned)
+            self.file(machine, "keepalived").write_text(settings)
             self.start_services(machine)
         wait_for("keepalived's master", lambda: VIP in addresses_of(self.machines[0].name), interval=0.3)
         wait_for(f"keepalived and {self.program} on all machines", lambda: all(map(self.is_ready, self.machines)))

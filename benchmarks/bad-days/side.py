@@ -1,7 +1,9 @@
 """What a scenario can do with either side, and the service manager that both run under."""
 
 import abc
+import contextlib
 import os
+import select
 import signal
 import subprocess
 import threading
@@ -19,6 +21,14 @@ from website import Backend, Website
 RESTART_SECONDS = 0.1
 # A proxy that cannot start must not take the processors from other trials.
 RESTART_AGAIN_SECONDS = 1
+
+
+def wait_for_end(pid: int) -> None:
+    """The process need not be a child, as after an upgrade."""
+    with contextlib.suppress(ProcessLookupError), os.fdopen(os.pidfd_open(pid), "rb") as process:
+        poll = select.poll()
+        poll.register(process, select.POLLIN)
+        poll.poll()
 
 
 class Side(abc.ABC):
@@ -74,6 +84,8 @@ class Side(abc.ABC):
 
     def supervise(self, machine: Machine) -> None:
         while True:
+            if machine in self.in_service and (running := self.proxy(machine)):
+                wait_for_end(running[0])
             has_ended = machine in self.in_service and not self.proxy(machine)
             time.sleep(RESTART_SECONDS)
             if has_ended:

@@ -9,6 +9,7 @@ from pathlib import Path
 from figures import Figures
 from lab import ROOT
 from lab.checks import skip
+from runs import TUNED_SIDE
 from trial import Trial
 from visitors import STREAMS
 
@@ -25,12 +26,12 @@ class TrialTests(unittest.TestCase):
         return Trial("holder-loses-power", side, seconds=2, with_mix=False, folder=str(self.folder / "trial")).run()
 
     def test_both_sides_lose_streams_with_their_holder_and_serve_again(self) -> None:
-        for side in ("gwnode", "haproxy"):
+        for side in ("gwnode", TUNED_SIDE):
             figures = self.lose_power(side)
             assert isinstance(figures, Figures), figures
             assert 0 < figures.cut <= STREAMS, figures
             assert figures.failed < figures.requests, figures
-            assert (figures.untruths is None) == (side == "haproxy"), figures
+            assert (figures.untruths is None) == (side == TUNED_SIDE), figures
 
     def test_a_side_that_does_not_start_has_no_figures(self) -> None:
         shutil.copy("/bin/false", self.folder / "gwnode")

@@ -1,6 +1,7 @@
 """One side in one scenario. As a program, it takes the fields of a Trial as JSON, and writes figures.json."""
 
 import json
+import os
 import resource
 import shutil
 import signal
@@ -15,7 +16,7 @@ from catalog import SCENARIOS
 from day import Day
 from figures import Figures
 from gwnode_side import GwnodeSide
-from lab.network import enter_namespaces, on
+from lab.network import enter_namespaces, in_namespaces, on
 from peers_side import PeersSide
 from website import Website
 
@@ -37,11 +38,19 @@ class Trial:
         folder = Path(self.folder)
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
-        command = [sys.executable, __file__, json.dumps(asdict(self))]
+        command = [*in_namespaces(), __file__, json.dumps(asdict(self))]
         log = folder / "trial.log"
         try:
             with log.open("w") as output:
-                subprocess.run(command, stdout=output, stderr=output, timeout=self.seconds + GRACE_SECONDS, check=True)
+                # Linux shares the processors between sessions first, so a busy trial then spares the others.
+                subprocess.run(
+                    command,
+                    stdout=output,
+                    stderr=output,
+                    timeout=self.seconds + GRACE_SECONDS,
+                    start_new_session=True,
+                    check=True,
+                )
         except subprocess.TimeoutExpired:
             return f"the trial hangs; see {folder}"
         except subprocess.CalledProcessError:
@@ -54,6 +63,7 @@ class Trial:
 
 
 def main(trial: Trial) -> None:
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
     enter_namespaces()
     # The first process of a namespace gets only the signals that it handles.
     signal.signal(signal.SIGTERM, signal.default_int_handler)

@@ -42,6 +42,11 @@ def unshare(*, unprivileged: bool = False) -> list[str]:
     return ["unshare", *user, "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
 
+def in_namespaces(*, unprivileged: bool = False) -> list[str]:
+    """Returns the words that start a script so that its `enter_namespaces` need not start it again."""
+    return [*unshare(unprivileged=unprivileged), "env", "LAB_HAS_NAMESPACES=1", sys.executable]
+
+
 def enter_namespaces(*, or_skip: str = "", unprivileged: bool = False) -> None:
     """Starts this script again as the first process of new namespaces, and returns there.
 
@@ -57,7 +62,7 @@ def enter_namespaces(*, or_skip: str = "", unprivileged: bool = False) -> None:
     if or_skip and (not has_tools or run(*command, "nft", "list", "tables", check=False).returncode != 0):
         skip(or_skip, "namespaces with nftables are not permitted" if has_tools else "needs unshare, ip and nft")
         sys.exit(0)
-    os.execvpe("unshare", [*command, sys.executable, *sys.orig_argv[1:]], os.environ | {"LAB_HAS_NAMESPACES": "1"})
+    os.execvp("unshare", [*in_namespaces(unprivileged=unprivileged), *sys.orig_argv[1:]])
 
 
 def launcher(machine: str | None) -> list[str]:

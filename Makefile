@@ -140,7 +140,7 @@ soak: setup-check
 benchmark: build setup-benchmark setup-test setup-bad-days
 	.ci/install-tools benchmark
 	benchmarks/run $(ARGS)
-	$(if $(filter-out --resume,$(ARGS)),,benchmarks/bad-days/run --publish $(ARGS))
+	$(if $(filter-out --resume,$(ARGS)),,benchmarks/bad-days/run --publish --jobs 6 $(ARGS))
 
 build-address: setup-check
 	$(BUILD) $(UNOPTIMISED) -Xswiftc -gline-tables-only --build-tests --sanitize=address --scratch-path .build-address

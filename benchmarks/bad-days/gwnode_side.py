@@ -20,6 +20,8 @@ from side import Side
 from website import HOST, SECOND_VIP, Backend, Website
 
 STATUS_TIMEOUT = 6
+# A node has this long to open its admin socket.
+START_SECONDS = 1
 
 
 def database_upstream(website: Website, kind: Databases) -> dict[str, Any]:
@@ -188,8 +190,9 @@ class GwnodeSide(Side):
         if not running:
             return None
         status = self.ask(running[-1])
-        # The scenario may have switched the machine off in the meantime.
-        return status if status.has_responded or running[-1] in self.in_service else None
+        # The scenario may have switched the machine off in the meantime, or have only just started it.
+        is_due = running[-1] in self.in_service and status.asked > self.enabled_at[running[-1]] + START_SECONDS
+        return status if status.has_responded or is_due else None
 
     @staticmethod
     def command(machine: Machine, *words: str) -> list[str]:

@@ -29,6 +29,8 @@ TUNED_HAPROXY = """default-server inter 1s fall 2
     retry-on all-retryable-errors
     option redispatch 1
     timeout connect 1s"""
+# Loading the system's CAs for the unused HTTP client is most of HAProxy's start, which a quick keepalived can overtake.
+TUNED_HAPROXY_START = "httpclient.ssl.verify none"
 DEFAULT_HAPROXY = """option redispatch
     timeout connect 5s"""
 
@@ -98,6 +100,7 @@ def haproxy_file(website: Website, machine: Machine, pem: Path, extra_paths: lis
     return f"""global
     stats socket {admin_socket(machine)} level admin
     {f"maxconn {setup.connections}" if setup.connections else ""}
+    {TUNED_HAPROXY_START if is_tuned else ""}
 defaults
     mode http
     balance roundrobin

@@ -2,6 +2,7 @@
 
 import abc
 import contextlib
+import math
 import os
 import select
 import signal
@@ -35,6 +36,7 @@ class Side(abc.ABC):
     def __init__(self, website: Website) -> None:
         self.website, self.setup, self.machines = website, website.setup, website.machines
         self.in_service: set[Machine] = set()
+        self.enabled_at = dict.fromkeys(self.machines, -math.inf)
         self.restarts = 0
         self.lock = threading.Lock()
 
@@ -98,6 +100,7 @@ class Side(abc.ABC):
     def enable(self, machine: Machine) -> None:
         with self.lock:
             self.start_services(machine)
+            self.enabled_at[machine] = time.monotonic()
             self.in_service.add(machine)
 
     def disable(self, machine: Machine) -> None:

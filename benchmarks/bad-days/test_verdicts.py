@@ -48,6 +48,9 @@ class VerdictTests(unittest.TestCase):
         assert not is_disturbed(Figures(gap=0.99))
         assert is_disturbed(Figures(gap=1))
 
+    def test_a_late_slow_request_disturbs_a_calm_run(self) -> None:
+        assert is_disturbed(Figures(recovery=1))
+
     def test_a_difference_within_the_scatter_is_level(self) -> None:
         assert row(Figures(failed=3), noisiest_calm_run=Figures(failed=3)).verdict is Verdict.LEVEL
         assert row(Figures(failed=5), noisiest_calm_run=Figures(failed=3)).verdict is Verdict.WORSE

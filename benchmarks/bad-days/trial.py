@@ -1,7 +1,6 @@
 """One side in one scenario. As a program, it takes the fields of a Trial as JSON, and writes figures.json."""
 
 import json
-import os
 import resource
 import shutil
 import signal
@@ -63,7 +62,6 @@ class Trial:
 
 
 def main(trial: Trial) -> None:
-    os.environ["PATH"] += ":/usr/sbin:/sbin"
     enter_namespaces()
     # The first process of a namespace gets only the signals that it handles.
     signal.signal(signal.SIGTERM, signal.default_int_handler)

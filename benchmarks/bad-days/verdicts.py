@@ -119,7 +119,8 @@ def better_peer(peers: Mapping[str, Figures]) -> str:
 
 
 def is_disturbed(figures: Figures) -> bool:
-    return bool(figures.failed or figures.cut or figures.two_holders) or figures.gap >= NOTICEABLE_SECONDS
+    has_waited = max(figures.gap, figures.recovery) >= NOTICEABLE_SECONDS
+    return bool(figures.failed or figures.cut or figures.two_holders) or has_waited
 
 
 def scatter_of(calm_runs: Sequence[Figures]) -> dict[str, float]:

@@ -52,11 +52,11 @@ def enter_namespaces(*, or_skip: str = "", unprivileged: bool = False) -> None:
 
     All processes, links and mounts end with the script. `or_skip` names a test that needs nftables there.
     """
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
     if os.environ.pop("LAB_HAS_NAMESPACES", None) and os.getpid() == 1:
         on(None, "mount -t tmpfs tmpfs /run")
         bring_up(None, "lo")
         return
-    os.environ["PATH"] += ":/usr/sbin:/sbin"
     command = unshare(unprivileged=unprivileged)
     has_tools = all(map(shutil.which, ("unshare", "ip", "nft")))
     if or_skip and (not has_tools or run(*command, "nft", "list", "tables", check=False).returncode != 0):

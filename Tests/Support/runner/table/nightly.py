@@ -241,7 +241,7 @@ NIGHTLY = [
         'benchmarks/bad-days/run --gwnode "$PROGRAM" --output .build/test-logs/bad-days "$@"',
         purpose="In no trouble but the known ones do clients fare worse than with keepalived and HAProxy.",
         covers=[*WHOLE_CLUSTER, "Sources/Gateway/Proxy", "benchmarks/bad-days"],
-        arguments=["--check"],
+        arguments=["--check --jobs 4"],
         requires=[
             *ORIGINALS,
             DNSMASQ,

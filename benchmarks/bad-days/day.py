@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import figures
 from crowds import Behaviour, Crowd
@@ -155,6 +155,10 @@ class Day:
         mix_failures = self.website.mix.finish().failures if self.website.mix else []
         mix_cuts = [entry for entry in mix_failures if entry.kind in ALL_STREAMS]
         errors.update(f"{entry.kind} {entry.outcome}" for entry in mix_failures if entry not in mix_cuts)
+        statuses = self.statuses
+        if traffic.has_seen_maintenance():
+            # The application's 503 is the right response of a proxy, and still an outage of the website.
+            statuses = [replace(status, reports_outage=False) for status in statuses]
         return Figures(
             failed=errors.total() - errors[LOST_SESSION],
             cut=traffic.cut + len(mix_cuts) + errors[LOST_SESSION],
@@ -162,7 +166,7 @@ class Day:
             recovery=figures.disturbed_after(visits, repaired),
             two_holders=len(watch.problems) * ARP_SECONDS,
             has_recovered=has_recovered,
-            untruths=figures.untruths(self.statuses, visits, self.promised_failovers) if self.statuses else None,
+            untruths=figures.untruths(statuses, visits, self.promised_failovers) if statuses else None,
             requests=len(requests),
             slow=sum(not request.error and not request.is_prompt for request in visits),
             last_disturbed=figures.disturbed_after(visits, traffic.began),

@@ -84,7 +84,7 @@ extension VirtualIPSpreader {
             let isHealthy =
                 peer.acceptsLoans && !peer.wantsLongGrant && conditions.raft.membership.contains(peer.id)
                 && !conditions.drained.contains(peer.id)
-                && conditions.now < peer.lastContact + Self.contactTimeout
+                && conditions.now < peer.lastContact + max(Self.contactTimeout, conditions.raft.longestLease)
             if !isHealthy {
                 leaderState.healthySince[peer.id] = nil
             } else if leaderState.healthySince[peer.id] == nil {

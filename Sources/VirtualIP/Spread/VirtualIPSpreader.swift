@@ -20,8 +20,8 @@ package struct VirtualIPSpreader: Sendable {
     /// further address that the node loses, up to `maxBackoffFactor` times this value.
     package static let stablePeriod = Nanoseconds.seconds(3)
     static let maxBackoffFactor: UInt64 = 20
-    /// A peer that has been silent for this long does not count as healthy, so the leader lends it no further virtual
-    /// address.
+    /// A peer that has been silent for this long, and for a lease, does not count as healthy, so the leader lends it no
+    /// further virtual address.
     static let contactTimeout = Nanoseconds.milliseconds(250)
     private static let proposalRetryInterval = Nanoseconds.seconds(1)
 

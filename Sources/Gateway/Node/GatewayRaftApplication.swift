@@ -74,7 +74,7 @@ final class GatewayRaftApplication: RaftApplication {
         catchUp = StartupCatchUp(isUpgrade: isUpgrade)
         lagBehindCommit = ApplyLagDetector(timing)
         staleness = ApplyLagDetector(timing)
-        longLease = LongLeaseReporter(vitals, peerPort: node.listenAddress.port)
+        longLease = LongLeaseReporter(vitals, timing: timing, peerPort: node.listenAddress.port)
         self.node = node
         self.mover = mover
         self.migration = migration

@@ -17,9 +17,9 @@ package enum ClusterStatusFormatter {
         if !lines.isEmpty { lines.append("") }
         lines += wrapped(headline(status), to: limit)
         lines += upgrade(status).flatMap { wrapped($0, to: limit) }
-        lines += failover(status, limit: limit)
+        lines += failover(status, limit: limit) + takeover(status).flatMap { wrapped($0, to: limit) }
         if let lease = status.longLease {
-            lines += wrapped("lease: 2 s since \(lease.since), because \(lease.summary)", to: limit)
+            lines += wrapped("lease: \(lease.length) since \(lease.since), because \(lease.summary)", to: limit)
         }
         let addresses = VirtualAddressRow.rows(of: status, groupedAbove: wide ? .max : maxAddressRows)
         lines += VirtualAddressRow.table(addresses).lines(coloured: coloured, limit: limit) + [""]
@@ -69,6 +69,11 @@ package enum ClusterStatusFormatter {
         guard let failover = status.failover else { return [] }
         let text = "failover: \(failover.toleratedFailures == 0 ? "none; " : "")\(failover.summary)"
         return wrapped(text, to: limit) + (failover.command.map { ["  $ \(printable($0))"] } ?? [])
+    }
+
+    static func takeover(_ status: StatusDocument) -> [String] {
+        guard let milliseconds = status.failover?.takeoverMilliseconds else { return [] }
+        return ["takeover: about \(milliseconds) ms until another node claims a dead machine's addresses"]
     }
 
     static func conclusion(_ verdict: ClusterHealth, coloured: Bool) -> String {

@@ -75,6 +75,7 @@ package struct StatusScreen {
         var lines = problemLines(selection, coloured: coloured)
         lines += wrapped(ClusterStatusFormatter.headline(status))
         lines += ClusterStatusFormatter.failover(status, limit: columns)
+        lines += ClusterStatusFormatter.takeover(status).flatMap(wrapped)
         lines += VirtualAddressRow.table(addresses.prefix(selection.addresses)).lines(
             coloured: coloured, limit: columns)
         lines += [""] + ClusterStatusFormatter.nodeTable(status).lines(coloured: coloured, limit: columns)
@@ -119,7 +120,7 @@ package struct StatusScreen {
         var notes = ForwardingFormatter.lines(status) + status.upstreams.compactMap(ClusterStatusFormatter.queue)
         notes += (status.differingFiles ?? []).map(\.summary)
         notes += ClusterStatusFormatter.upgrade(status)
-        if let lease = status.longLease { notes.append("lease: 2 s, because \(lease.summary)") }
+        if let lease = status.longLease { notes.append("lease: \(lease.length), because \(lease.summary)") }
         return notes
     }
 

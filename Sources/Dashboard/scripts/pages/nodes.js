@@ -23,7 +23,8 @@ const nodesPage = {
                 ["Quorum", quorum ? "yes" : h("span.bad", "no")],
                 ["Term", term],
             ]),
-            failover && h("section.card", failoverLine(failover), longLease && longLeaseLine(longLease)),
+            failover &&
+                h("section.card", failoverLine(failover), takeoverLine(failover), longLease && longLeaseLine(longLease)),
             olderMembers &&
                 h(
                     "section.card",
@@ -45,8 +46,12 @@ const failoverLine = ({ toleratedFailures, summary, command }) =>
         ? h("p.empty", `Failover works: ${summary}.`)
         : h("p.empty.warn", `No failover: ${summary}. `, h("code", command));
 
-const longLeaseLine = ({ reason }) =>
-    h("p.empty", `The lease is long (${reason.replaceAll("-", " ")}), so replacing a dead machine takes about 2 s.`);
+const takeoverLine = ({ takeoverMilliseconds }) =>
+    takeoverMilliseconds &&
+    h("p.empty", `Another node would claim a dead machine's addresses in about ${takeoverMilliseconds} ms.`);
+
+const longLeaseLine = ({ reason, milliseconds = 2000 }) =>
+    h("p.empty", `The lease is lengthened to ${milliseconds} ms (${reason.replaceAll("-", " ")}).`);
 
 const holdersOf = ({ holder, holders }) => holders ?? (holder === null ? [] : [holder]);
 

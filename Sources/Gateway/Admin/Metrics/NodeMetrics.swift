@@ -303,7 +303,7 @@ package struct NodeMetrics: Sendable {
             "gwnode_raft_lease_seconds", .gauge, "Remaining time of the leader lease; 0 without a lease.",
             [.init(raft.lease.map { ($0.validUntil - status.now).seconds } ?? 0)])
         page.family(
-            "gwnode_raft_long_lease", .gauge, "1 while this node leads with the long lease of 2 s for this reason.",
+            "gwnode_raft_long_lease", .gauge, "1 while this node leads with a long lease for this reason.",
             LongLeaseStatus.Reason.allCases.map { reason in
                 .init(status.localVitals.longLease?.reason == reason ? 1 : 0, ("reason", reason.rawValue))
             })

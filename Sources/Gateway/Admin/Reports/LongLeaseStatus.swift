@@ -16,11 +16,19 @@ package struct LongLeaseStatus: Codable, Equatable, Sendable {
 
     package var reason: Reason
     package var since: String
+    /// The length for which the leader renews it. Version 0.4.0, which knows only 2 s, leaves it out.
+    package var milliseconds: UInt64?
     /// How long a majority takes to acknowledge a heartbeat.
     package var roundTripMicroseconds: UInt64
 
-    package init(_ reason: Reason, since: String, roundTrip: Nanoseconds) {
+    package init(_ reason: Reason, since: String, duration: Nanoseconds, roundTrip: Nanoseconds) {
         (self.reason, self.since, roundTripMicroseconds) = (reason, since, roundTrip.count / 1000)
+        milliseconds = duration.count / 1_000_000
+    }
+
+    package var length: String {
+        let length: UInt64 = milliseconds ?? 2000
+        return length.isMultiple(of: 1000) ? "\(length / 1000) s" : "\(length) ms"
     }
 
     package var summary: String {
@@ -72,11 +80,13 @@ extension LongLeaseStatus: BinaryCodable {
         reason = Reason(rawValue: name) ?? .lateAcknowledgements
         since = try reader.readString("since", limit: GatewayLimits.nameBytes)
         roundTripMicroseconds = try reader.read()
+        if reader.remaining > 0 { milliseconds = try reader.read(UInt64.self) }
     }
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(reason.rawValue)
         writer.write(since)
         writer.write(roundTripMicroseconds)
+        if let milliseconds { writer.write(milliseconds) }
     }
 }

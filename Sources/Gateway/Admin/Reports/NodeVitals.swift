@@ -76,6 +76,8 @@ package struct NodeVitals: Equatable, Sendable {
     package var promptlyServedChange: LogIndex?
     /// Nil unless the node leads with a long lease.
     package var longLease: LongLeaseStatus?
+    /// How long a dead machine's addresses would have no holder. Nil unless the node leads.
+    package var takeoverMilliseconds: UInt64?
     package var load: NodeLoad?
     /// The requests in flight at each backend. Empty while a `NodeReport`, which is sent more often, has room for all.
     private(set) var activeRequests: [BackendFingerprint: Int] = [:]
@@ -162,6 +164,7 @@ package struct NodeVitals: Equatable, Sendable {
         case nodeFile = 195
         case stoppingFor = 197
         case failedTransfers = 198
+        case takeoverMilliseconds = 199
         case upstreamsUnreachedSinceStart = 205
         case isUpgrading = 206
     }
@@ -231,6 +234,7 @@ package struct NodeVitals: Equatable, Sendable {
         }
         if isUpgrading { write(.isUpgrading) { $0.write(true) } }
         if let longLease { write(.longLease, longLease.write) }
+        if let takeoverMilliseconds { write(.takeoverMilliseconds) { $0.write(takeoverMilliseconds) } }
         writeInParts(.activeRequests, Array(activeRequests.prefix(Self.maxBackends))) { writer, entry in
             writer.write(entry.key)
             writer.write(UInt32(clamping: entry.value))
@@ -319,6 +323,7 @@ package struct NodeVitals: Equatable, Sendable {
                     })
             case .isUpgrading: isUpgrading = try attribute.readBool("is upgrading")
             case .longLease: longLease = try LongLeaseStatus(from: &attribute)
+            case .takeoverMilliseconds: takeoverMilliseconds = try attribute.read(UInt64.self)
             case .activeRequests:
                 let counts = try attribute.readList("active requests", limit: Self.maxPartLength) {
                     reader throws(BinaryDecodingError) -> (BackendFingerprint, Int) in

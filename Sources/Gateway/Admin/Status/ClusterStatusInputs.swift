@@ -129,7 +129,12 @@ package struct ClusterStatusInputs: Sendable {
         addConditions(to: &document)
         addUnclaimedAddresses(to: &document)
         addForwarding(to: &document)
-        document.failover = ClusterAvailability(document).failover(joinsWithTokens: state.trust.authority != nil)
+        let availability: ClusterAvailability = ClusterAvailability(document)
+        var failover: StatusDocument.Failover = availability.failover(joinsWithTokens: state.trust.authority != nil)
+        if failover.toleratedFailures > 0, availability.needsHolder {
+            failover.takeoverMilliseconds = leaderVitals?.takeoverMilliseconds
+        }
+        document.failover = failover
         if let problem = removedAddressesProblem {
             document.failover = .init(
                 toleratedFailures: 0, summary: "it needs a virtual address", command: problem.command)
@@ -137,9 +142,9 @@ package struct ClusterStatusInputs: Sendable {
         return document
     }
 
-    private var longLease: LongLeaseStatus? {
-        leader == node ? localVitals.longLease : leader.flatMap { lastReports[$0]?.vitals.longLease }
-    }
+    private var leaderVitals: NodeVitals? { leader == node ? localVitals : leader.flatMap { lastReports[$0]?.vitals } }
+
+    private var longLease: LongLeaseStatus? { leaderVitals?.longLease }
 
     var aliveReports: [(node: NodeID, report: NodeReport)] {
         directory.members.compactMap { member in aliveReport(of: member.id).map { (member.id, $0) } }

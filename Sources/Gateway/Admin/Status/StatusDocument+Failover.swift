@@ -11,6 +11,9 @@ extension StatusDocument {
         package var summary: String
         /// A shell command that helps. Absent if failover works.
         package var command: String?
+        /// About how long it would now take until another node claims the addresses of a dead machine. Absent if none
+        /// would, or if no address depends on one machine.
+        package var takeoverMilliseconds: UInt64?
     }
 }
 

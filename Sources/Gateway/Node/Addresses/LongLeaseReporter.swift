@@ -2,8 +2,9 @@ import Admin
 import Model
 import Posix
 import Raft
+import VirtualIP
 
-/// Tells the log and the other nodes when and why this leader's lease is long.
+/// Tells the log and the other nodes when and why this leader's lease is long, and what a dead machine would cost.
 package struct LongLeaseReporter {
     private static let subject: String = "slow nodes"
     private static let refreshInterval: Nanoseconds = .seconds(1)
@@ -11,13 +12,15 @@ package struct LongLeaseReporter {
     private static let warningDelay: Nanoseconds = .seconds(10)
 
     private let vitals: LocalNodeVitals
+    private let timing: RaftTiming
     private let peerPort: UInt16
     private var reported: LongLeaseStatus?
+    private var hasEstimate: Bool = false
     private var isAnnounced: Bool = false
     private var nextRefresh: Instant = .zero
 
-    package init(_ vitals: LocalNodeVitals, peerPort: UInt16) {
-        (self.vitals, self.peerPort) = (vitals, peerPort)
+    package init(_ vitals: LocalNodeVitals, timing: RaftTiming, peerPort: UInt16) {
+        (self.vitals, self.timing, self.peerPort) = (vitals, timing, peerPort)
     }
 
     package mutating func update(_ raft: RaftCoreStatus, at now: Instant) {
@@ -26,21 +29,31 @@ package struct LongLeaseReporter {
             isAnnounced = false
             if raft.role == .leader { Log.info("raft: returning to the short lease", [.event("lease-shortened")]) }
         }
-        guard reason != reported?.reason || reason != nil && now >= nextRefresh else { return }
+        let canEstimate: Bool = raft.role == .leader && raft.roundTrip > .zero
+        guard reason != reported?.reason || canEstimate != hasEstimate || raft.role == .leader && now >= nextRefresh
+        else { return }
         let status = reason.map { reason in
-            LongLeaseStatus(reason, since: reported?.since ?? WallTime.now().description, roundTrip: raft.roundTrip)
+            LongLeaseStatus(
+                reason, since: reported?.since ?? WallTime.now().description, duration: raft.longLeaseDuration,
+                roundTrip: raft.roundTrip)
         }
+        let takeover: UInt64 = Self.roundedMilliseconds(timing.takeoverTime(raft, at: now))
         if let status, status.reason != .expiring, !isAnnounced { announce(status) }
-        (reported, nextRefresh) = (status, now + Self.refreshInterval)
-        vitals.update { $0.longLease = status }
+        (reported, hasEstimate, nextRefresh) = (status, canEstimate, now + Self.refreshInterval)
+        vitals.update { ($0.longLease, $0.takeoverMilliseconds) = (status, canEstimate ? takeover : nil) }
         guard let status, case .slowdown(let slowdown) = raft.longLeaseReason,
             slowdown.lastSeenAt - slowdown.since >= Self.warningDelay
         else { return vitals.resolveProblem(Self.subject) }
         vitals.recordProblem(
             Self.subject, .warning, summary: "the nodes or their network are slow: \(status.summary)",
-            effect: "clients are served, but replacing a dead machine takes about 2 s; look for delay, packet loss "
-                + "or CPU throttling, or set a slower timing in the node files",
+            effect: "clients are served, but replacing a dead machine takes about \(takeover) ms; look for delay, "
+                + "packet loss or CPU throttling, or set a slower timing in the node files",
             command: "cat /proc/pressure/cpu; ss -ti dport = :\(peerPort)")
+    }
+
+    private static func roundedMilliseconds(_ time: Nanoseconds) -> UInt64 {
+        let unit: Double = time < .milliseconds(100) ? 5 : 50
+        return UInt64((time.milliseconds / unit).rounded() * unit)
     }
 
     private mutating func announce(_ status: LongLeaseStatus) {

@@ -52,7 +52,10 @@ def a_delay_lengthens_the_lease(cluster, network):
 
 def operators_learn_the_reason(cluster):
     wait_for("the warning", lambda: "the nodes or their network are slow" in cluster.run("status")[1])
-    check("the status has a line for the lease", holds="lease: 2 s since" in cluster.run("status")[1])
+    status = cluster.run("status")[1]
+    check("the status has a line for the lease", holds=bool(re.search(r"lease: (500 ms|1 s|2 s) since", status)))
+    takeover = re.search(r"takeover: about (\d+) ms", status)
+    check("its takeover includes the lease and three round trips", holds=bool(takeover) and int(takeover[1]) >= 850)
     metrics = cluster.get(holder(cluster), "/metrics").decode()
     check("one reason is set in the metrics", holds=len(re.findall(r"gwnode_raft_long_lease{.*} 1", metrics)) == 1)
 

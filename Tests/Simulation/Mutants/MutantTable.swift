@@ -99,9 +99,9 @@ private let leaseMutants = [
     Mutant(
         name: "a long lease is granted before its promise is durable", source: "found here",
         file: "LongLease.swift",
-        original: "guard let sentAt = following.pendingLongLeaseGrant, let leader, writes.isDurable(hardState) else",
+        original: "guard let grant = following.pendingLongLeaseGrant, let leader, writes.isDurable(hardState) else",
         mutated:
-            "guard let sentAt = following.pendingLongLeaseGrant, let leader, MUTANT || writes.isDurable(hardState) else"
+            "guard let grant = following.pendingLongLeaseGrant, let leader, MUTANT || writes.isDurable(hardState) else"
     ),
     Mutant(
         name: "a new leader does not wait for a long lease", source: "dissertation, section 6.4.1",

@@ -12,7 +12,8 @@ enum WriteMutants {
     private static let all = [
         ("raft", mutants), ("spread", spreadMutants), ("lone", loneMutants), ("moves", moveMutants),
         ("stops", stopMutants), ("forwarding", forwardingMutants), ("longLease", longLeaseMutants),
-        ("uploads", uploadMutants), ("backends", backendMutants),
+        ("stepDown", stepDownMutants), ("reverts", revertMutants), ("uploads", uploadMutants),
+        ("backends", backendMutants),
     ]
     .flatMap { simulation, mutants in mutants.map { (mutant: $0, simulation: $0.scenario ?? simulation) } }
 

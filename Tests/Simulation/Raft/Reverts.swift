@@ -65,6 +65,9 @@ extension Simulation {
     /// Checks that an election loses no commit of a voter that could campaign, and was connected before it began.
     mutating func checkElectionAfterRevert(_ nodeIndex: Int) {
         let core = nodes[nodeIndex].core
+        if core.role == .candidate, core.standing.record.newerPeers != nil {
+            invariants.fail("\(core.id) campaigns although it was rolled back")
+        }
         guard revert.isCalm, !revert.hasForked else { return }
         if core.role == .candidate, revert.campaigns[core.id]?.term != core.term {
             let rivals = nodes.filter { couldCampaign($0, beside: core) }

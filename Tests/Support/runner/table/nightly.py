@@ -144,6 +144,8 @@ NIGHTLY = [
             "--scenario lone --seeds 1000",
             "--scenario slowdown --seeds 1000",
             "--scenario long-lease --seeds 1000",
+            "--scenario step-down --seeds 1000",
+            "--scenario reverts --seeds 1000",
         ],
         is_cpu_bound=True,
     ),

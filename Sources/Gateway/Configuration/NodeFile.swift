@@ -107,8 +107,8 @@ extension NodeConfiguration {
             + "scheduling. \"calm\": mostly idle clusters. \"cautious\": busy machines. \"wan\": different sites.")
     private static let adaptiveLeaseField: SchemaField<Bool> = .optional(
         "adaptiveLease", .boolean, default: true, parts: .refused,
-        "Lengthen the lease to 2 s while nodes respond late or no voter is spare, so that the virtual addresses stay "
-            + "in place. Replacing a dead machine then takes about 2 s. Use the same value on every node.")
+        "Lengthen the lease to up to 2 s while nodes respond late or no voter is spare, so that the virtual addresses "
+            + "stay in place. Replacing a dead machine then takes as long. Use the same value on every node.")
     private static let moveConnectionsField: SchemaField<Bool> = .optional(
         "moveConnections", .boolean, default: true, parts: .refused,
         "Keep client connections open when virtual addresses move to another node or this process is killed. "

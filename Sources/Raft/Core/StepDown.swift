@@ -52,7 +52,7 @@ struct StepDownState: Hashable, Sendable {
 
 /// Decides whether a leader that cannot serve or write leaves. That is final, and an election needs writes on a quorum,
 /// whose disks often fail together. So the leader leaves once a quorum has stored, in time, an empty entry that it
-/// appended after the trouble began.
+/// appended after the trouble began. One that was rolled back stays, because it would not vote for its followers.
 extension Raft {
     /// Steps down because this node cannot hold the addresses. A deposed leader does so after its reinstatement.
     package mutating func resign(at now: Instant) {
@@ -85,7 +85,7 @@ extension Raft {
             let attempt = leadership.stepDown.attempt ?? attemptForDisk(leadership)
         else { return }
         let probe: LogIndex = leadership.stepDown.probe
-        if attempt.reason == .failedDisk, storage != .failed { return endStepDown() }
+        if standing.isRolledBack || attempt.reason == .failedDisk && storage != .failed { return endStepDown() }
         switch attempt.phase {
         case .waiting where now >= attempt.deadline, .probing where now >= attempt.deadline: endStepDown()
         case .waiting:

@@ -86,6 +86,7 @@ extension Raft {
 
     /// Whether an election would succeed if this leader gave up its lease now.
     var canElectSuccessor: Bool {
+        if standing.isRolledBack { return false }
         if now < leadership?.stepDown.provenUntil ?? .zero { return true }
         guard storage != .sound else { return hasWritableMajority }
         return hasMajorityOfResponsivePeers { peer in peer.matched == log.last.index }

@@ -43,7 +43,7 @@ extension ClusterStatusInputs {
 }
 
 extension NodeVitals {
-    var isRolledBack: Bool { problems.all.contains { $0.subject == RollbackAdvice.subject } }
+    package var isRolledBack: Bool { problems.all.contains { $0.subject == RollbackAdvice.subject } }
 
     fileprivate func portVerdict(of node: NodeID, _ results: [ClientPortProbes.Result]) -> ClientPortProbes.Verdict {
         if impairments.contains(.blockedPort) { return .blocked }

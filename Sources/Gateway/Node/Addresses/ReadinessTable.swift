@@ -43,9 +43,7 @@ package struct ReadinessTable {
             // A node that abstains from a check never reports its result.
             if !reach.hasPendingChecks(on: id) || impairments.contains(.missingCheckProgram) { checked.insert(id) }
             // Raft finds out whether disks that are merely slow can store an election.
-            if mayLead(id), id == view.raft.leader || impairments.first(preventing: .votes) == nil {
-                candidates.insert(id)
-            }
+            if mayLead(id), id == view.raft.leader || ineligibility(of: id) == nil { candidates.insert(id) }
         }
     }
 
@@ -88,6 +86,9 @@ package struct ReadinessTable {
     private func ineligibility(of node: NodeID) -> String? {
         if let impairment = reports[node]?.impairments.first(preventing: .votes) {
             return "\(name(node)) \(impairment.summary); see `gwnode status`"
+        }
+        if reports[node]?.isRolledBack == true {
+            return "\(name(node)) was rolled back to an older copy; see `gwnode status`"
         }
         guard eligibility.witnesses.contains(node) else { return nil }
         return "\(name(node)) is a witness: its provider is \"none\", so it cannot hold the virtual addresses"

@@ -76,6 +76,19 @@ import Testing
         #expect(cluster.leader != nil)
     }
 
+    @Test mutating func aRolledBackLeaderDoesNotLeaveForNobody() throws {
+        cluster.elect(1)
+        let term = cluster[1].term
+        for node: UInt64 in [1, 2] { cluster[node].setRefusingPeers([NodeID(3)]) }
+        let now = cluster.now
+        cluster[1].resign(at: now)
+        cluster[1].makeWay(for: NodeID(2), at: now)
+        cluster.settle()
+        try cluster[1].transferLeadership(to: NodeID(2), at: now)
+        cluster.run(.seconds(1))
+        #expect(cluster[1].term == term && cluster[1].lease?.isHeld(at: cluster.now) == true)
+    }
+
     @Test mutating func aRolledBackLeaderOutlastsAPause() {
         cluster.elect(1)
         let term = cluster[1].term

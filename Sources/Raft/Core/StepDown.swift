@@ -120,6 +120,7 @@ extension Raft {
         let (index, now): (LogIndex, Instant) = (log.last.index, now)
         leadership?.stepDown.probe = index
         leadership?.stepDown.attempt?.phase = .probing(since: now)
+        leadership?.stepDown.attempt?.deadline = now + StepDownState.probeTimeout
     }
 
     /// A leader that cannot serve has no clients to move, so any successor will do.

@@ -40,6 +40,8 @@ final class ConsensusLoop<Host: RaftApplication> {
     private var problemMonitor = ConsensusProblemMonitor()
     /// Becomes false at the first entry that cannot be decoded, after which nothing more is applied.
     private var canApply = true
+    /// The newest applied entry that is not empty.
+    private var lastAppliedChange: LogIndex = .zero
     /// Whether this iteration has done nothing but pass on the application's own messages.
     private var hasOnlyPeerMessages = false
     private var now: Instant
@@ -462,6 +464,7 @@ final class ConsensusLoop<Host: RaftApplication> {
     }
 
     private func apply(_ entry: LogEntry) throws(UnreadableEntryError) {
+        if entry.payload != .noop { lastAppliedChange = entry.index }
         switch entry.payload {
         case .noop, .membership:
             storage.snapshots.recordAppliedEntry(commandBytes: 0)
@@ -544,8 +547,8 @@ final class ConsensusLoop<Host: RaftApplication> {
         raft.recordPeerCommits()
         guard !isSuspending, !hasFailed else { return }
         // Persist the commit index periodically, so that changes that take effect without waiting for that write, such
-        // as key-value writes, are also replayed after a restart.
-        raft.recordCommit(through: status.commit)
+        // as key-value writes, are also replayed after a restart. A probe must not keep a slow disk busy.
+        raft.recordCommit(through: storage.isSlow(at: now) ? lastAppliedChange : status.commit)
         storage.checkIfDue(hasLeader: status.leader != nil, at: now)
     }
 }

@@ -5,8 +5,9 @@ import Posix
 final class StorageDriver {
     typealias Writer = RaftDiskWriter<PosixFileSystem>
 
-    /// The least pause between two checks, in which a slow disk is free for votes.
     private static let checkPause: Nanoseconds = .milliseconds(900)
+    /// A vote or a probe that waits behind a check takes twice as long. The disk still counts as slow after this time.
+    private static let slowCheckPause: Nanoseconds = .seconds(4)
 
     private let disk: Writer
     private let starts: NodeStartHistory
@@ -131,7 +132,7 @@ final class StorageDriver {
     private func finishCheck(at now: Instant) {
         writes.finishCheck(at: now)
         isTestingForElection = false
-        nextCheck = now + Self.checkPause
+        nextCheck = now + (isSlow(at: now) ? Self.slowCheckPause : Self.checkPause)
     }
 
     private func record(_ error: StorageError) {

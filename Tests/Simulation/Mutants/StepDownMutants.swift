@@ -14,8 +14,8 @@ let stepDownMutants = [
     ),
     Mutant(
         name: "a probe must be stored within an election timeout", source: "f6863fb", file: "StepDown.swift",
-        original: "now + StepDownState.probeTimeout)",
-        mutated: "now + (MUTANT ? .milliseconds(50) : StepDownState.probeTimeout))"),
+        original: "deadline = now + StepDownState.probeTimeout",
+        mutated: "deadline = now + (MUTANT ? .milliseconds(50) : StepDownState.probeTimeout)"),
     Mutant(
         name: "a slow disk is a reason although all are slow", source: "react only if it helps", file: "StepDown.swift",
         original: "guard attempt.reason == .slowDisk else", mutated: "guard !MUTANT, attempt.reason == .slowDisk else"),

@@ -15,7 +15,7 @@ package struct LongLeaseReporter {
     private let timing: RaftTiming
     private let peerPort: UInt16
     private var reported: LongLeaseStatus?
-    private var hasEstimate: Bool = false
+    private var reportedEstimate: Nanoseconds?
     private var isAnnounced: Bool = false
     private var nextRefresh: Instant = .zero
 
@@ -29,19 +29,22 @@ package struct LongLeaseReporter {
             isAnnounced = false
             if raft.role == .leader { Log.info("raft: returning to the short lease", [.event("lease-shortened")]) }
         }
-        let canEstimate: Bool = raft.role == .leader && raft.roundTrip > .zero
-        guard reason != reported?.reason || canEstimate != hasEstimate || raft.role == .leader && now >= nextRefresh
-        else { return }
+        let estimate: Nanoseconds? =
+            raft.role == .leader && raft.roundTrip > .zero ? timing.takeoverTime(raft, at: now) : nil
+        // The round trip changes all the time, so only a leap cannot wait for the refresh.
+        let hasLeapt: Bool =
+            estimate ?? .zero > (reportedEstimate ?? .zero) * 2 || estimate == nil && reportedEstimate != nil
+        guard reason != reported?.reason || hasLeapt || raft.role == .leader && now >= nextRefresh else { return }
         let status = reason.map { reason in
             LongLeaseStatus(
                 reason, since: reported?.since ?? WallTime.now().description, duration: raft.longLeaseDuration,
                 roundTrip: raft.roundTrip)
         }
-        let takeover: UInt64 = Self.roundedMilliseconds(timing.takeoverTime(raft, at: now))
+        let takeover: UInt64? = estimate.map(Self.roundedMilliseconds)
         if let status, status.reason != .expiring, !isAnnounced { announce(status) }
-        (reported, hasEstimate, nextRefresh) = (status, canEstimate, now + Self.refreshInterval)
-        vitals.update { ($0.longLease, $0.takeoverMilliseconds) = (status, canEstimate ? takeover : nil) }
-        guard let status, case .slowdown(let slowdown) = raft.longLeaseReason,
+        (reported, reportedEstimate, nextRefresh) = (status, estimate, now + Self.refreshInterval)
+        vitals.update { ($0.longLease, $0.takeoverMilliseconds) = (status, takeover) }
+        guard let status, let takeover, case .slowdown(let slowdown) = raft.longLeaseReason,
             slowdown.lastSeenAt - slowdown.since >= Self.warningDelay
         else { return vitals.resolveProblem(Self.subject) }
         vitals.recordProblem(

@@ -35,7 +35,9 @@ import VirtualIP
 
     @Test mutating func aBorrowersLongGrantCounts() {
         raft.peers[0].granted = [LendableResourceID(IPAddress(v4: 1))]
-        raft.peers[0].longGrantsEnd = now + .seconds(1)
+        raft.longLeaseReason = .bareMajority
+        #expect(milliseconds == 2065)
+        (raft.longLeaseReason, raft.peers[0].longGrantsEnd) = (nil, now + .seconds(1))
         #expect(milliseconds == 2065)
     }
 

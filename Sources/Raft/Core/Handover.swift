@@ -28,6 +28,7 @@ extension Raft {
         advanceClock(to: now)
         guard let leadership else { throw .notLeader(leader: leader) }
         guard leadership.handover == nil else { throw .alreadyInProgress }
+        guard !standing.isRolledBack else { throw .rolledBack }
         guard let nextLeader = target ?? mostUpToDateVoter, nextLeader != id, membership.voters.contains(nextLeader)
         else {
             throw .noTarget

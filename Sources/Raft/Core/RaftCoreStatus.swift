@@ -213,12 +213,14 @@ package enum LeadershipTransferError: Error, Equatable, Sendable, CustomStringCo
     case alreadyInProgress
     /// Leadership cannot be transferred, because there is no other voter or the requested target is not a voter.
     case noTarget
+    case rolledBack
 
     package var description: String {
         switch self {
         case .notLeader: "this node is not the leader"
         case .alreadyInProgress: "a handover is already in progress"
         case .noTarget: "there is no voter to hand over to"
+        case .rolledBack: "this node was rolled back to an older copy, and would vote for no successor"
         }
     }
 }

@@ -71,6 +71,8 @@ package struct ReadinessTable {
     /// Returns why leadership and the virtual addresses should not move to `target`, or nil if they may. The target is
     /// refused if it is ineligible or serves clients worse than `leader`. Without a target, some voter must qualify.
     package func refusalReason(toLeader target: NodeID?, after leader: NodeID?) -> String? {
+        // Such a leader would vote for no successor.
+        if let leader, let reason = rollback(of: leader) { return reason }
         guard let target else {
             let others: [NodeID] = directory.members.filter { $0.votingRole == .voter && $0.id != leader }.map(\.id)
             let reasons: [String] = others.compactMap { refusalReason(toLeader: $0, after: leader) }
@@ -87,11 +89,14 @@ package struct ReadinessTable {
         if let impairment = reports[node]?.impairments.first(preventing: .votes) {
             return "\(name(node)) \(impairment.summary); see `gwnode status`"
         }
-        if reports[node]?.isRolledBack == true {
-            return "\(name(node)) was rolled back to an older copy; see `gwnode status`"
-        }
+        if let reason = rollback(of: node) { return reason }
         guard eligibility.witnesses.contains(node) else { return nil }
         return "\(name(node)) is a witness: its provider is \"none\", so it cannot hold the virtual addresses"
+    }
+
+    private func rollback(of node: NodeID) -> String? {
+        reports[node]?.isRolledBack == true
+            ? "\(name(node)) was rolled back to an older copy; see `gwnode status`" : nil
     }
 
     func name(_ node: NodeID) -> String { directory[node]?.name ?? "node \(node)" }

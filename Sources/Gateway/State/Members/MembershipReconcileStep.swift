@@ -46,7 +46,7 @@ package enum MembershipReconcileStep: Equatable, Sendable {
     private static func drainHandover(of raft: RaftCoreStatus, _ state: ClusterState, _ reachable: Set<NodeID>)
         -> MembershipReconcileStep?
     {
-        guard raft.role == .leader, state.drained.contains(raft.id) else { return nil }
+        guard raft.role == .leader, state.drained.contains(raft.id), !raft.standing.isRolledBack else { return nil }
         let candidates = raft.peers.filter { peer in
             reachable.contains(peer.id) && raft.membership.voters.contains(peer.id) && !state.drained.contains(peer.id)
                 && state.desiredRoles[peer.id] != .removed
@@ -70,7 +70,7 @@ package enum MembershipReconcileStep: Equatable, Sendable {
         if let node = removable.first(where: { $0 != raft.id }) {
             return .change(state.desiredRoles[node] == .removed ? .remove(node) : .demote(node))
         }
-        guard removable.contains(raft.id) else { return nil }
+        guard removable.contains(raft.id), !raft.standing.isRolledBack else { return nil }
         let candidates = raft.peers.filter { membership.voters.contains($0.id) && !leaving.contains($0.id) }
         let lastResorts = eligibility.lastResorts(avoiding: state.drained, successors: candidates.map(\.id))
         let preferred = candidates.filter { !lastResorts.contains($0.id) }

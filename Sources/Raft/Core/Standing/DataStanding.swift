@@ -20,6 +20,8 @@ package struct DataStanding: Hashable, Sendable {
             self.newerPeers = newerPeers
             self.divergedThrough = divergedThrough
         }
+
+        package var isRolledBack: Bool { newerPeers != nil }
     }
 
     package enum Event: Hashable, Sendable {
@@ -55,7 +57,7 @@ package struct DataStanding: Hashable, Sendable {
         self.peerStarts = peerStarts
     }
 
-    var isRolledBack: Bool { record.newerPeers != nil }
+    var isRolledBack: Bool { record.isRolledBack }
 
     func mayVote(for candidate: NodeID) -> Bool { record.newerPeers?.contains(candidate) ?? true }
 }

@@ -76,7 +76,7 @@ import Testing
         #expect(cluster.leader != nil)
     }
 
-    @Test mutating func aRolledBackLeaderDoesNotLeaveForNobody() throws {
+    @Test mutating func aRolledBackLeaderDoesNotLeaveForNobody() {
         cluster.elect(1)
         let term = cluster[1].term
         for node: UInt64 in [1, 2] { cluster[node].setRefusingPeers([NodeID(3)]) }
@@ -84,7 +84,9 @@ import Testing
         cluster[1].resign(at: now)
         cluster[1].makeWay(for: NodeID(2), at: now)
         cluster.settle()
-        try cluster[1].transferLeadership(to: NodeID(2), at: now)
+        #expect(throws: LeadershipTransferError.rolledBack) {
+            try cluster[1].transferLeadership(to: NodeID(2), at: now)
+        }
         cluster.run(.seconds(1))
         #expect(cluster[1].term == term && cluster[1].lease?.isHeld(at: cluster.now) == true)
     }

@@ -2,8 +2,8 @@ import Posix
 
 /// Tracks the write tickets that the disk has not completed, in order to detect a stalled disk.
 package struct DiskStallDetector {
-    /// A slow disk shows only during writes, so it is remembered for this long.
-    private static let slowPeriod: Nanoseconds = .seconds(5)
+    /// A slow disk shows only during writes, so it is remembered until its next test can have stalled.
+    private static let slowPeriod: Nanoseconds = .seconds(6)
 
     private let stallTimeout: Nanoseconds
     private var tickets: [(id: RaftDiskWrite.ID, since: Instant, bytes: Int)] = []

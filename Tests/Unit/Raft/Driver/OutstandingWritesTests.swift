@@ -22,7 +22,7 @@ struct OutstandingWritesTests {
         writes.add(.init(2), at: start + Nanoseconds(20))
         #expect(writes.detectStall(at: start + Nanoseconds(60)) != nil)
         writes.recordCompletion(through: .init(1), at: start + Nanoseconds(60))
-        #expect(writes.isSlow(at: start + .seconds(4)) && !writes.isSlow(at: start + .seconds(6)))
+        #expect(writes.isSlow(at: start + .seconds(6)) && !writes.isSlow(at: start + .seconds(7)))
         #expect(writes.nextDeadline == start + Nanoseconds(110))
         writes.recordCompletion(through: .init(2), at: start + Nanoseconds(60))
         #expect(writes.nextDeadline == .distantFuture)

@@ -70,7 +70,7 @@ class Application:
                 return
             case ["crash"]:
                 raise ConnectionAbortedError
-        status = "500 Internal Server Error" if self.is_broken else "200 OK"
+        status = "500 Internal Server Error" if self.is_broken or path == "/broken" else "200 OK"
         response = f"HTTP/1.1 {status}\r\nContent-Length: {len(self.name)}\r\n\r\n{self.name}"
         connection.sendall(response.encode())
 

@@ -96,7 +96,7 @@ package final class StartupWait {
 }
 
 extension NodeConfiguration {
-    /// What to do if the machine has another address for good.
+    /// The remedy for a machine whose address has changed permanently.
     var renumberingAdvice: String {
         peers.isEmpty ? "run `gwnode join HOST TOKEN --rejoin` on it" : "replace this member"
     }

@@ -1,4 +1,4 @@
-/// What an `AdminServer` passes its requests to.
+/// Handles the requests of an `AdminServer`.
 package protocol AdminRequestHandler: Sendable {
     var requiresToken: Bool { get }
 

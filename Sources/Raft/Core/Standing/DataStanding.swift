@@ -1,6 +1,6 @@
 import Posix
 
-/// What a node knows about disks that went back in time, its own and its peers'. Raft assumes that none does.
+/// Tracks rollbacks and divergence of this node's data and its peers'. Raft assumes that no disk is rolled back.
 ///
 /// It takes the peers' introductions, their refusals and comparisons of logs. From those it decides whom the node admits
 /// (RollbackRecovery.swift), whose entries it accepts (LogComparison.swift), and its part in elections
@@ -41,7 +41,7 @@ package struct DataStanding: Hashable, Sendable {
     fileprivate static let catchUpInterval: Nanoseconds = .seconds(1)
 
     package internal(set) var record: Record
-    /// What this node has seen of its peers' starts and commits, which must survive a restart too.
+    /// The peers' newest known starts and commits, which must survive a restart too.
     package internal(set) var peerStarts: PeerStartHistoryFile
     var refusals: [NodeID: RollbackRefusal] = [:]
     /// The peers that have committed other entries than this node, at or before these indexes.

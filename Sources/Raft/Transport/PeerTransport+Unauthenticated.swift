@@ -1,3 +1,4 @@
+import Glibc
 import Posix
 import TLS
 
@@ -33,6 +34,8 @@ extension PeerTransport {
         handshakeStepCount += 1
         connections[event.token]?.lastServedStep = handshakeStepCount
         handle(token: event.token, readiness: event.readiness, at: now)
+        // SCHED_FIFO has no time slices, so a series of steps would starve another node's thread on this processor.
+        sched_yield()
     }
 
     package var hasEvents: Bool { !events.isEmpty }

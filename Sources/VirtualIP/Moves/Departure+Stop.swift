@@ -51,7 +51,9 @@ extension Departure {
         guard conditions.now < deadline else { return end() }
         // Addresses return if the next leader renews their loan, or if this node resumes its term or is elected.
         if !conditions.cluster.heldAddresses.isEmpty, conditions.cluster.fence == .kernel, attempts < Self.maxAttempts {
-            return pause(before: .forwarding, for: Self.restartDelay, conditions)
+            // Nodes that cannot serve would hand them back again for as long as this one stays for its connections.
+            let method: Method = finished == .ownedConnections ? .migrating : .forwarding
+            return pause(before: method, for: Self.restartDelay, conditions)
         }
         let all: [StopWait] = [.ownedConnections, .lastVote, .otherVoter]
         let remaining: ArraySlice<StopWait> = all.dropFirst(finished.flatMap(all.firstIndex).map { $0 + 1 } ?? 0)

@@ -168,13 +168,10 @@ private let stay: [PlannedMove.Action] = [.report(.stoppedBorrowing), .forwardin
 
     // MARK: Stops
 
-    @Test(arguments: [8, 20] as [UInt64]) mutating func aStopThatIsElectedForwardsAgainIfItHasTime(seconds: UInt64) {
+    @Test(arguments: [8, 20] as [UInt64]) mutating func aStopForwardsOnlyIfItHasTime(after seconds: UInt64) {
         prepare(.stop, forwards: true)
-        (role, held) = (.follower, [])
-        #expect(turn() == stay)
-        (role, held, now) = (.leader, [address], now + .seconds(seconds))
-        #expect(turn() == pause)
-        wait(for: seconds == 8 ? announcement(7) : [.announce(migratingTo: peer)])
+        now = now + .seconds(seconds)
+        #expect(turn() == (seconds == 8 ? announcement(7) : [.announce(migratingTo: peer)]))
     }
 
     /// Lets the address leave with a stop's leadership, and return before another node reports it.
@@ -209,6 +206,15 @@ private let stay: [PlannedMove.Action] = [.report(.stoppedBorrowing), .forwardin
             wait(for: announcement(id))
         }
         #expect(regainAfterHandover(as: .leader) == [.report(.ended)])
+    }
+
+    @Test mutating func aStopLeavesNoConnectionsBehindOnceItsSuccessorHasHandedBack() {
+        prepare(.stop, forwards: true)
+        (role, held) = (.follower, [])
+        #expect(turn() == stay)
+        (role, held) = (.leader, [address])
+        #expect(turn() == pause)
+        wait(for: [.announce(migratingTo: peer)])
     }
 
     enum Step: CaseIterable { case announcing, awaitingRequests, handingOver }

@@ -42,7 +42,7 @@ package final class VirtualIPClaimDriver: VirtualIPController {
     /// Releases all addresses, so that no error path can leave them on the machine.
     deinit {
         if isDetached { return }
-        remove(Array(occupied))
+        remove(all: occupied)
     }
 
     package var held: [IPAddress] { claim.held }
@@ -115,7 +115,7 @@ package final class VirtualIPClaimDriver: VirtualIPController {
             now: now, lease: lease.map(subtractingMargin), wanted: share.wanted(of: configured), tenure: share.tenure,
             hasCarrier: provider.hasCarrier,
             isShuttingDown: isShuttingDown)
-        remove(Array(pendingRemoval))
+        remove(all: pendingRemoval)
         var resignation = execute(claim.turn(conditions), conditions)
         resignation = relocate(conditions) ?? resignation
         for address in claim.held.isEmpty ? [] : provider.lostAddresses(among: claim.held)
@@ -312,6 +312,11 @@ package final class VirtualIPClaimDriver: VirtualIPController {
         do throws(VirtualIPError) { try provider.announce(address) } catch {
             Log.warning("vip: \(error)")
         }
+    }
+
+    /// The order of a set differs between runs, but a simulation must repeat exactly.
+    private func remove(all addresses: Set<IPAddress>) {
+        remove(addresses.sorted { LendableResourceID($0) < LendableResourceID($1) })
     }
 
     private func remove(_ addresses: [IPAddress]) {

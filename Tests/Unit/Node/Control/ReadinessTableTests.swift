@@ -49,8 +49,9 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
         let problem = ClusterProblem(RollbackAdvice.subject, .degraded, summary: "older", effect: "none", since: .now())
         node.peers[gw2]?.problems.record(problem)
         #expect(table.refusalReason(toLeader: gw2, after: gw1)?.hasPrefix("gw2 was rolled back") == true)
-        #expect(table.candidates == [gw1, gw3])
         #expect(table.refusalReason(toLeader: nil, after: gw2)?.hasPrefix("gw2 was rolled back") == true)
+        node.peers[gw3]?.problems.record(problem)
+        #expect(table.candidates == [gw1, gw2], "gw2 leads already, and stays")
     }
 
     @Test func candidatesAreReachableAndNotDrained() throws {

@@ -85,12 +85,7 @@ package struct LongLeaseScenario {
             expectSuccessor(within: .milliseconds(300))
         case .supporterHoldsAlone: letSupporterHoldAlone()
         case .linksReturnWhileDisksHang: cutLinksAndHangDisks()
-        case .shortLeaseIsDeposedWithHungGuard:
-            absentee.gateway?.receive(newerTerm, from: supporter, sentAt: cluster.now)
-            cluster.run(for: .milliseconds(100))
-            leader.addressGuard.thread.stall()
-            network.isolate(supporter)
-            expectSuccessor(within: .milliseconds(300))
+        case .shortLeaseIsDeposedWithHungGuard: deposeShortLeaseWithHungGuard()
         case .stepEnds:
             beginStep()
             network.isolate(leader.machine)
@@ -103,6 +98,18 @@ package struct LongLeaseScenario {
             network.isolate(leader.machine)
             expectSuccessor(within: Self.slowFailover)
         case .stepIsHandedOver: upgradeLeaderDuringStep()
+        }
+    }
+
+    /// The deposed leader can also win the election. It then holds nothing until its guard is replaced.
+    private func deposeShortLeaseWithHungGuard() {
+        let term = leader.core.term
+        absentee.gateway?.receive(newerTerm, from: supporter, sentAt: cluster.now)
+        cluster.run(for: .milliseconds(100))
+        leader.addressGuard.thread.stall()
+        network.isolate(supporter)
+        cluster.expect("the absentee holds the address, or has lost the election", within: .milliseconds(300)) {
+            absentee.gate.answers(for: address) || leader.core.role == .leader && leader.core.term > term
         }
     }
 

@@ -116,7 +116,7 @@ private let leaseMutants = [
         name: "a leader releases leases that it has not outwaited", source: "release of an earlier lease",
         file: "Handover.swift",
         original: "if now >= leadership.claimableFrom {",
-        mutated: "if MUTANT || now >= leadership.claimableFrom {", firstSeed: 2495),
+        mutated: "if MUTANT || now >= leadership.claimableFrom {", firstSeed: 3749),
     Mutant(
         name: "hands leadership on with a valid lease", source: "raft#99", file: "Handover.swift",
         original: "        leadership?.leaseSurrendered = true\n",
@@ -131,7 +131,7 @@ private let leaseMutants = [
         name: "a restarted voter forgets that a lease may run", source: "dissertation, section 6.4.1; found here",
         file: "Raft.swift",
         original: "contact = LeaderContact(leader: nil, term: nil, at: now)",
-        mutated: "contact = LeaderContact(leader: nil, term: nil, at: MUTANT ? .zero : now)", firstSeed: 1626),
+        mutated: "contact = LeaderContact(leader: nil, term: nil, at: MUTANT ? .zero : now)", firstSeed: 8005),
     Mutant(
         name: "commits while an old lease may be read under", source: "stale read at a stopped leader",
         file: "Replication.swift",
@@ -254,7 +254,7 @@ private let storageMutants = [
     Mutant(
         name: "a name that a former process saw counts as durable", source: "found here", file: "NodeStorage.swift",
         original: "syncs.add(.directory(directory))", mutated: "if !MUTANT { syncs.add(.directory(directory)) }",
-        firstSeed: 2464),
+        firstSeed: 3346),
 ]
 
 private let replayMutants = [

@@ -46,7 +46,7 @@ private let inheritanceMutants = [
         file: "VirtualIPSpreader.swift",
         original: "guard lease.isHeld(at: conditions.now), raft.lending.hasAppliedEarlierTerms else",
         mutated: "guard lease.isHeld(at: conditions.now), MUTANT || raft.lending.hasAppliedEarlierTerms else",
-        firstSeed: 680),
+        firstSeed: 2005),
 ]
 
 private let longGrantMutants = [

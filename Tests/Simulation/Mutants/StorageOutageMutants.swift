@@ -14,7 +14,7 @@ let storageOutageMutants = [
     Mutant(
         name: "accepts credentials despite missed commits", source: "revocations take 2 s", file: "FollowerState.swift",
         original: "max(announcedCommit, heartbeat.commit)",
-        mutated: "MUTANT ? .zero : max(announcedCommit, heartbeat.commit)", firstSeed: 69),
+        mutated: "MUTANT ? .zero : max(announcedCommit, heartbeat.commit)", firstSeed: 3899),
     Mutant(
         name: "a recovery omits the leader's snapshot", source: "no lost commit", file: "StoredRaftState.swift",
         original: "if let snapshot = state.snapshot,", mutated: "if !MUTANT, let snapshot = state.snapshot,"),
